@@ -156,7 +156,7 @@ async def drag(shot: Still) -> None:
         await shot.wait(0.5)
         if shot.board.cluster.migrations:
             await shot.film(0.25)
-    await shot.until(lambda: "can lose" in shot.text())
+    await shot.until(lambda: "N+1 OK" in shot.text())
     await shot.film(3)
 
 
@@ -216,7 +216,7 @@ async def doctor(shot: Still) -> None:
 
 async def failover(shot: Still) -> None:
     await shot.pilot.press("3", "tab", "tab")
-    await shot.until(lambda: "if lost" in shot.text())
+    await shot.until(lambda: "if it fails" in shot.text())
 
 
 async def logs(shot: Still) -> None:

@@ -18,7 +18,7 @@ class Scope(Enum):
     """What an action applies to."""
 
     VM = "VM"
-    RESOURCE = "VM or another resource"
+    RESOURCE = "VM or other resource"
     DOMAIN = "domain without a resource"
     NODE = "node"
     EITHER = "VM or node"

@@ -103,7 +103,7 @@ class VmferryApp(App[None]):
                 tooltip="All keys and symbols"),
         Binding("colon,ctrl+p", "command_palette", "Find", key_display=":", id="palette",
                 show=False,
-                tooltip="Search for a node, VM, view, action, cluster or theme (also ctrl+p)"),
+                tooltip="Search for a node, VM, view, action, cluster or theme (also Ctrl-P)"),
         Binding("T", "next_theme", "Theme", id="theme", show=False,
                 tooltip="Dark, light, or the terminal's own 16 colours"),
         Binding("M", "release_mouse", "Mouse", id="mouse", show=False,
@@ -111,11 +111,11 @@ class VmferryApp(App[None]):
         Binding("ctrl+l", "redraw", "Redraw", id="redraw", show=False,
                 tooltip="Redraw the screen"),
         Binding("q", "quit", "Quit", id="quit",
-                tooltip="Quit, once running migrations have ended"),
+                tooltip="Quit after the running migrations have ended"),
         Binding("ctrl+q", "quit", "Quit", id="quit.always", show=False, priority=True,
-                tooltip="Quit, from anywhere"),
+                tooltip="Quit from any screen"),
         Binding("ctrl+c", "interrupt", "Quit", id="quit.interrupt", show=False, priority=True,
-                tooltip="Quit without waiting; with selected text: copy it"),
+                tooltip="Quit without waiting; if text is selected, copy it instead"),
     ]  # fmt: skip
 
     mouse_released = var(False)
@@ -181,7 +181,7 @@ class VmferryApp(App[None]):
         self.stylesheet.set_variables(self.get_css_variables())
         if theme is not None and theme not in self.available_themes:
             known = ", ".join(sorted(self.available_themes))
-            raise BadConfiguration(f"no theme {theme!r}", fix=f"the themes are: {known}")
+            raise BadConfiguration(f"there is no theme {theme!r}", fix=f"the themes are: {known}")
 
     def get_driver_class(self) -> type[Driver]:
         chosen = super().get_driver_class()
@@ -428,7 +428,7 @@ class VmferryApp(App[None]):
         names = OURS
         at = names.index(self.theme) if self.theme in names else -1
         self.theme = names[(at + 1) % len(names)]
-        self.notify(f'To keep it: theme = "{self.theme}" in config.toml', markup=False)
+        self.notify(f'To keep it, set theme = "{self.theme}" in config.toml.', markup=False)
 
     def action_release_mouse(self) -> None:
         if hasattr(self, "_driver"):  # private to Textual, which has no public API for this
@@ -474,7 +474,7 @@ class VmferryApp(App[None]):
 
     def switch_cluster(self, name: str) -> None:
         """End, so that another app shows that cluster. Nothing of this one can then reach it."""
-        heading = f"Not switched to {escape_control(name)}"
+        heading = f"Could not switch to {escape_control(name)}"
         controller = self._main.controller
         if self._opened.is_set() and (reason := explain_no_switch(controller)):
             self.push_screen(Dialog(heading, reason))

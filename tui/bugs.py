@@ -30,4 +30,4 @@ def save_bug(error: BaseException) -> str:
         Path(draft.name).replace(path)
     except OSError:
         return "run it again with --log FILE, and report the bug with that file"
-    return f"report it with the traceback in {path}"
+    return f"report the bug, and attach the traceback from {path}"

@@ -138,10 +138,13 @@ class ClusterCommands(Provider):
             yield _Command("Help", "All keys and symbols", screen.action_help)
         if isinstance(app := self.app, _SwitchesClusters):
             for name in app.other_clusters:
-                text, about = f"Switch to cluster {escape_control(name)}", "Leave this one"
+                text, about = (
+                    f"Switch to cluster {escape_control(name)}",
+                    "Leave the current cluster",
+                )
                 yield _Command(text, about, partial(app.switch_cluster, name), _USUAL, ("ctx",))
         weight = 2 * _GO_TO if [*words] in (["q"], ["q!"]) else _USUAL
-        about, others = "Asks first if something is under way", ("q", "q!", "exit")
+        about, others = "Asks first if something is still running", ("q", "q!", "exit")
         yield _Command("Quit", about, self.app.action_quit, weight, others)
         for theme in OURS:
             yield _Command(f"Theme: {theme}", "", partial(setattr, self.app, "theme", theme))
@@ -213,7 +216,7 @@ def _offer_moves_and_reboots(
         for node in nodes:
             begin = partial(reboot.begin, screen.selection, [node])
             text = escape_control(f"Reboot node {node}")
-            yield _Command(text, "Its VMs move away first", begin, _USUAL, ("restart",))
+            yield _Command(text, "Its VMs are moved away first", begin, _USUAL, ("restart",))
 
 
 def _offer_for_subjects(
@@ -261,7 +264,7 @@ def _offer_actions(screen: MainScreen, chosen: Selection, weight: float) -> Iter
         others = (*spec.other_words, *words_for_label(label))
         if not action.suits(screen.cluster, chosen):
             yield _Command(
-                escape_control(f"{label} (not now) {name}"), spec.tooltip, run, _BARRED, others
+                escape_control(f"{label} (unavailable) {name}"), spec.tooltip, run, _BARRED, others
             )
         elif not name:
             yield _Command(label, spec.tooltip, run, weight, (*others, "all", "cluster", "nodes"))

@@ -89,52 +89,52 @@ class TourApp(VmferryApp):
         main = self.get_default_screen()
         # A VM is selected before its card has a place that could be pressed.
         await self._until(lambda: self.screen is main and main.board.cursor_at is not None)
-        await self._say("A simulated Pacemaker cluster: four nodes, and their VMs.", 3)
+        await self._say("This is a simulated Pacemaker cluster with four nodes.", 3)
         await self._move()
         await self._refuse_reboot()
         await self._evacuate()
         await self._bring_back()
-        await self._say("All nodes are in service again, and no guest was rebooted.", 3)
+        await self._say("All nodes are back in service, and no guest was rebooted.", 3)
         await self._fail_node()
         await self._explain_failure()
         self._hand_over()
 
     async def _move(self) -> None:
-        await self._say("Drag a VM. Each node says what the move would do to the guest.", 1)
+        await self._say("Drag a VM. Each node shows what the move would do to the guest.", 1)
         await self._drag(_VM, _TARGET)
-        await self._confirm("Nothing is sent before you have confirmed it.", 4)
-        await self._say("Pacemaker migrates it live. vmferry shows speed and time left.", 3)
+        await self._confirm("Nothing changes until you confirm the plan.", 4)
+        await self._say("Pacemaker migrates the VM live. vmferry shows speed and time left.", 3)
         await self._until_idle()
-        await self._say("It has arrived. The guest kept running, and no constraint is left.", 3)
+        await self._say("Done. The guest kept running, and no constraint is left behind.", 3)
 
     async def _refuse_reboot(self) -> None:
         await self._say(f"{_UNFIT_VM} cannot migrate live. Pacemaker would silently reboot it.", 2)
         await self._drag(_UNFIT_VM, _NODE)
         await self._until(lambda: bool(self.screen.query("#word:focus")))
-        await self._say("vmferry refuses that unless you type REBOOT. We cancel.", 5)
+        await self._say("vmferry only allows that if you type REBOOT. Let's cancel.", 5)
         self._send(events.Key("escape", None))
         await self._until_idle()
 
     async def _evacuate(self) -> None:
-        await self._say(f"{_NODE} needs maintenance. The key {own_key('e')} evacuates it.", 3)
+        await self._say(f"{_NODE} needs maintenance. Press {own_key('e')} to evacuate it.", 3)
         self._press_on_node("e")
-        await self._confirm("The plan shows what happens to the VMs, and that they fit.", 5)
+        await self._confirm("The plan shows where each VM will go, and whether it fits.", 5)
         await self._fast_forward("Fast forward: the VMs leave, a few at a time.")
-        await self._say(f"{_NODE} is empty and in standby, ready for its maintenance.", 3)
+        await self._say(f"{_NODE} is empty and in standby, ready for maintenance.", 3)
 
     async def _bring_back(self) -> None:
         self._press_on_node("b")
-        await self._confirm(f"Afterwards, the key {own_key('b')} ends the standby.", 3)
+        await self._confirm(f"Afterwards, {own_key('b')} takes the node out of standby.", 3)
         await self._until_idle()
         self._press_on_node("b")
-        await self._confirm(f"A second {own_key('b')} moves its VMs back.", 3)
+        await self._confirm(f"Press {own_key('b')} again to move its VMs back.", 3)
         await self._fast_forward("Fast forward: the VMs return.")
 
     async def _fail_node(self) -> None:
-        await self._choose(FAIL_NODE, f"What if a node fails? We cut the power of {_LOST_NODE}.")
-        await self._say(f"{_LOST_NODE} is lost. Pacemaker fences it, then restarts its VMs.", 3)
+        await self._choose(FAIL_NODE, f"What if a node fails? Let's cut the power to {_LOST_NODE}.")
+        await self._say(f"{_LOST_NODE} is down. Pacemaker fences it, then restarts its VMs.", 3)
         await self._until(self._has_recovered)
-        await self._say("They run on the other nodes now, and are marked as rebooted.", 3)
+        await self._say("The VMs now run on the other nodes, and are marked as rebooted.", 3)
 
     def _has_recovered(self) -> bool:
         vm = self.get_default_screen().cluster.vm(_LOST_VM)
@@ -145,10 +145,10 @@ class TourApp(VmferryApp):
         main.board.select(_LOST_VM)
         self._send(events.Key(bound_key("w"), None))
         await self._until(lambda: self.screen is not main)
-        await self._say(f"The key {own_key('w')} explains why {_LOST_VM} was rebooted.", 7)
+        await self._say(f"Press {own_key('w')} to see why {_LOST_VM} was rebooted.", 7)
         self._send(events.Key("escape", None))
         await self._until_idle()
-        await self._choose(POWER_ON, f"We switch {_LOST_NODE} on again.")
+        await self._choose(POWER_ON, f"Let's power {_LOST_NODE} back on.")
         await self._until(self._has_rejoined)
 
     def _has_rejoined(self) -> bool:
@@ -212,7 +212,7 @@ class TourApp(VmferryApp):
     async def _say(self, text: str, for_s: float) -> None:
         self._remove_captions()
         self.clear_notifications()
-        await self.screen.mount(Caption(f"{text}\n[not bold]Any key takes over."))
+        await self.screen.mount(Caption(f"{text}\n[not bold]Press any key to take over."))
         await self.screen.wait_for_refresh()  # the caption takes lines, so cards may move
         await self.rest(for_s)
 

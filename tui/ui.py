@@ -108,7 +108,7 @@ class ScreenInterface:
         lines = fold_notice(text.plain, min(_TOAST_CELLS, width) - 4, height - _BESIDE_TOAST)
         self._screen.notify(
             "\n".join(lines),
-            title=f"{heading} · Esc closes",
+            title=f"{heading} · Esc: close",
             severity="error",
             timeout=_ERROR_S,
             markup=False,

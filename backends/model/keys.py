@@ -92,14 +92,36 @@ _RESERVED = {
     "ctrl+j": "is Enter in a terminal",
     "ctrl+m": "is Enter in a terminal",
 }
+_SPELLINGS = {
+    "escape": "Esc",
+    "delete": "Del",
+    "pageup": "PgUp",
+    "pagedown": "PgDn",
+    "up": "↑",
+    "down": "↓",
+    "left": "←",
+    "right": "→",
+}
 
 _own_keys: dict[str, str] = {}
 """By the default that each replaces. A process has one keyboard."""
 
 
-def own_key(default: str) -> str:
-    """Return the key that the operator presses in place of this default."""
+def own_key_id(default: str) -> str:
+    """Return the key that the operator presses in place of this default, such as `ctrl+e`."""
     return _own_keys.get(default, default)
+
+
+def own_key(default: str) -> str:
+    """Return the key that the operator presses in place of this default, as it is shown."""
+    return spell_key(own_key_id(default))
+
+
+def spell_key(key: str) -> str:
+    """Return a key as people write it: `x`, `Ctrl-X`, `Shift-Tab`, `Esc` or `F5`."""
+    if len(key) == 1:
+        return key
+    return "-".join(_SPELLINGS.get(part, part.capitalize()) for part in key.split("+"))
 
 
 def use_keys(keys: Mapping[str, object]) -> None:
@@ -115,17 +137,18 @@ def _parse_key(name: str, written: object) -> str:
         from difflib import get_close_matches  # late: every command loads this module
 
         near = get_close_matches(name, DEFAULT_KEYS, n=1)
-        fix = f"did you mean {near[0]}?" if near else f"the names are: {', '.join(DEFAULT_KEYS)}"
-        raise BadConfiguration(
-            f"[keys] of the configuration has the unknown name {name!r}", fix=fix
+        fix = (
+            f"did you mean {near[0]}?" if near else f"the valid names are {', '.join(DEFAULT_KEYS)}"
         )
+        raise BadConfiguration(f"unknown name {name!r} under [keys] in the configuration", fix=fix)
     key = written if isinstance(written, str) else ""
     if len(key) == 1 and key.isprintable() and key != " ":
         return key
     key = key.lower()
-    what = f"[keys] of the configuration cannot give {written!r} to {name}"
+    what = f"cannot bind {written!r} to {name} under [keys] in the configuration"
     if key in _RESERVED:
-        raise BadConfiguration(what, fix=f"choose another key, since {key} {_RESERVED[key]}")
+        fix = f"choose another key, because {spell_key(key)} {_RESERVED[key]}"
+        raise BadConfiguration(what, fix=fix)
     if not _NAMED_KEY.fullmatch(key):
         raise BadConfiguration(what, fix='write one key in quotes, like "E", "ctrl+e" or "f5"')
     return key
@@ -136,7 +159,7 @@ def _refuse_clashes(chosen: Mapping[str, str]) -> None:
     for name, key in chosen.items():
         if key in owners:
             raise BadConfiguration(
-                f"{key!r} would be the key of both {name} and {owners[key]}",
+                f"{key!r} would be bound to both {name} and {owners[key]}",
                 fix="give one of them another key under [keys] in the configuration",
             )
         owners[key] = name

@@ -125,7 +125,7 @@ def drag(board: Terminal) -> Iterator[float]:
     board.until_sees(SELECTED_AT_REST)
     x, y = board.at(SELECTED_AT_REST)
     board.type(f"\x1b[<0;{x + 4};{y}M\x1b[<32;{x + 8};{y}M")
-    board.until_sees("Esc back")
+    board.until_sees("Esc: cancel")
     drained(board, SETTLED_S)
     for number in range(KEYS):
         yield paint_ms(board, f"\x1b[<32;{10 + 3 * abs(number % 100 - 50)};{20 + number % 2}M")

@@ -147,9 +147,9 @@ def mark(lab: Lab, terminal: Terminal) -> Iterator[Row]:
     )
     seen: list[float] = []
     beside: list[float] = []
-    terminal.until_sees("can lose any")
+    terminal.until_sees("N+1 OK")
     for pair in (*acts * 3, ("crm_standby -N alpha -v on",)):
-        for act, word in zip(pair, ("cannot lose", "can lose any"), strict=False):
+        for act, word in zip(pair, ("cannot afford", "N+1 OK"), strict=False):
             seen.append(shown(lab, terminal, tuple(act.split()), word, beside))
     lab.reset()
     yield _of_medians("an act to the mark for node losses", seen, "the act", beside, "5 s")

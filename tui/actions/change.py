@@ -30,7 +30,7 @@ from tui.dialogs.proposal import proposal_dialog
 from tui.session.runner import NO_NODE, NO_VM
 from widgets.base.selection import Selection
 
-_LIFETIMES = (("for 2 hours", 7200), ("for a day", 86400), ("until it is lifted", None))
+_LIFETIMES = (("for 2 hours", 7200), ("for a day", 86400), ("until it is removed", None))
 """How long a ban or a preference may last, in words and in seconds."""
 
 
@@ -95,70 +95,70 @@ _ROWS: tuple[tuple[str, Scope, Kinds, str, str], ...] = (
         "power",
         Scope.RESOURCE,
         (ChangeKind.STOP, ChangeKind.START),
-        "Shut the guest down, or start it (halt, boot, disable, enable)",
+        "Shut down the guest, or start it (halt, boot, disable, enable)",
         "P",
     ),
     (
         "restart",
         Scope.RESOURCE,
         (ChangeKind.RESTART,),
-        "Shut the guest down, and start it again (reboot, reset)",
+        "Shut down the guest and start it again (reboot, reset)",
         "O",
     ),
     (
         "maintenance",
         Scope.RESOURCE,
         (ChangeKind.MAINTENANCE, ChangeKind.END_MAINTENANCE),
-        "Pacemaker leaves the running VM alone, or monitors it again (freeze, unfreeze)",
+        "Make Pacemaker leave the VM alone, or monitor it again (freeze, unfreeze)",
         "H",
     ),
     (
         "cleanup",
         Scope.RESOURCE,
         (ChangeKind.CLEANUP,),
-        "Pacemaker forgets the failures of the VM, and tries again (failcount)",
+        "Clear the VM's failures, so that Pacemaker tries again (failcount)",
         "C",
     ),
     (
         "ban",
         Scope.VM,
         (ChangeKind.LIFT_BAN, ChangeKind.BAN),
-        "Ban the VM from its node, so that Pacemaker moves it away now; or lift its ban",
+        "Ban the VM from its node, so that Pacemaker moves it away now, or remove the ban",
         "",
     ),
     (
         "prefer",
         Scope.VM,
         (ChangeKind.LIFT_PREFERENCE, ChangeKind.PREFER),
-        "Keep the VM on its node whenever it can run there, or undo that (pin)",
+        "Make the VM prefer its current node, or remove that preference (pin)",
         "",
     ),
     (
         "reprobe",
         Scope.RESOURCE,
         (ChangeKind.REFRESH,),
-        "Pacemaker checks on all nodes whether it runs there (refresh, reprobe)",
+        "Make Pacemaker check every node to see where the resource is running (refresh, reprobe)",
         "",
     ),
     (
         "power_off",
         Scope.VM,
         (ChangeKind.POWER_OFF,),
-        "Cut the power to a guest that does not respond (kill, destroy)",
+        "Cut the power to a guest that is not responding (kill, destroy)",
         "",
     ),
     (
         "manage",
         Scope.RESOURCE,
         (ChangeKind.UNMANAGE, ChangeKind.MANAGE),
-        "Pacemaker only monitors the VM, or starts, stops and moves it again",
+        "Unmanage the VM, so that Pacemaker only monitors it, or manage it again",
         "",
     ),
     (
         "node_maintenance",
         Scope.NODE,
         (ChangeKind.NODE_MAINTENANCE, ChangeKind.END_NODE_MAINTENANCE),
-        "Pacemaker leaves the running VMs of the node alone, or monitors them again (freeze)",
+        "Make Pacemaker leave the node's VMs alone, or monitor them again (freeze)",
         "",
     ),
     (
@@ -172,7 +172,7 @@ _ROWS: tuple[tuple[str, Scope, Kinds, str, str], ...] = (
         "cluster_maintenance",
         Scope.CLUSTER,
         (ChangeKind.CLUSTER_MAINTENANCE, ChangeKind.END_CLUSTER_MAINTENANCE),
-        "Pacemaker leaves all running VMs alone, or monitors them again (maintenance-mode)",
+        "Make Pacemaker leave all VMs alone, or monitor them again (maintenance-mode)",
         "",
     ),
 )

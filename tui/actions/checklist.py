@@ -12,7 +12,7 @@ from widgets.base.selection import Selection
 CHECKLIST = ActionSpec(
     "checklist",
     "Checklist",
-    "What prevents a live migration of the selected VM",
+    "Show what prevents a live migration of the selected VM",
     Scope.VM,
     key="v",
     changes=False,

@@ -27,7 +27,7 @@ from widgets.base.selection import Selection
 CLEAR = ActionSpec(
     "clear",
     "Clear constraints",
-    "Remove its bans and its preference (shows a preview first)",
+    "Remove the VM's bans and its node preference (shows a preview first)",
     Scope.VM,
     key="c",
     takes_marks=True,

@@ -37,7 +37,7 @@ class ConsoleAction:
 
     def objection(self, chosen: Selection) -> str | None:
         if self._runner.backend.cluster.history_position is not None:
-            return "no console while viewing the past"
+            return "the console is not available while you are viewing the past"
         if self._runner.backend.cluster.report:
             return needs_cluster("a console").what
         return None if self._runner.selected_vm(chosen) is not None else NO_VM

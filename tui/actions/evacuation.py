@@ -64,7 +64,7 @@ class EvacuateAction:
             heading = f"Evacuate {node}"
             is_migrating = list_migrating(self._runner.backend.cluster, node)
             if is_migrating or self._queue.objection(alone=True):
-                heading += ", once the running moves have ended"
+                heading += ", once the running moves have finished"
             self._runner.propose(heading, partial(self._make, node, editor, Choices()))
 
     def _why_not(self, node: str) -> str | None:

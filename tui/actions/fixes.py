@@ -67,7 +67,7 @@ class FixAction:
         """Apply a waiting fix, because its VM has stopped."""
         intent = entry.intent
         vm = intent.resource
-        action = RunningAction((vm,), describe(intent), f"{vm}: not fixed completely")
+        action = RunningAction((vm,), describe(intent), f"{vm} was not completely fixed")
         workflow = partial(resume, self._runner.backend, entry)
         self._runner.carry_out(action, workflow, self._doctor.examine)
 
@@ -93,5 +93,5 @@ class FixAction:
         if found is not None and cancel(self._runner.journal, found):
             self._runner.ui.notify(wanted.what, "Cancelled")
         else:
-            self._runner.warn(f"{wanted.what}: it is already being applied, or has ended")
+            self._runner.warn(f"{wanted.what}: this fix is already being applied, or has ended")
         self.update_waiting()

@@ -33,7 +33,7 @@ def countdown(cluster: Cluster, name: str) -> Content:
     left_s = reboots_in_s(vm, migration) if vm is not None and migration is not None else None
     if left_s is None:
         return Content("")
-    text = f"⚠ Pacemaker reboots {name} in {duration_text(left_s)} unless it has arrived by then."
+    text = f"⚠ Pacemaker will reboot {name} in {duration_text(left_s)} unless it has migrated."
     return styled(text, Tone.BAD)
 
 

@@ -15,7 +15,7 @@ from widgets.base.selection import Selection
 OPEN_LOGS = ActionSpec(
     "open_logs",
     "Logs",
-    "What the nodes logged around the selected event or failure, or about a VM or node",
+    "Show the logs for the selected event, failure, VM or node",
     Scope.ANY,
     key="L",
     changes=False,

@@ -118,7 +118,11 @@ class ActionMenu(Modal[str]):
         if isinstance(self.focused, OptionList) and (option := self.focused.highlighted_option):
             spec = MENU_SPECS[option.id or ""]
             objection = self._actions[spec.name].objection(self._chosen)
-            text = styled(f"Not now: {objection}", Tone.WARN) if objection else styled(spec.tooltip)
+            text = (
+                styled(f"Not available: {objection}", Tone.WARN)
+                if objection
+                else styled(spec.tooltip)
+            )
             self.query_one("#about", Static).update(text)
 
     def on_key(self, event: Key) -> None:

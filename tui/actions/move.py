@@ -40,7 +40,7 @@ from widgets.base.selection import Selection
 PICK_UP = ActionSpec(
     "pick_up",
     "Move",
-    "Move the VM to another node; you choose which next",
+    "Move the VM to another node, which you choose in the next step",
     Scope.VM,
     view_key="m",
     command="migrate",
@@ -189,7 +189,7 @@ class MoveAction:
                         self.aimed(self._target)
                     self._health_monitor.take_verdicts(vms, self._verdicts)
         except VmferryError as error:
-            self._runner.show_failure("no verdicts", error)
+            self._runner.show_failure("cannot tell what the move would do", error)
         self._judged_state = state
 
     def show_verdicts(self) -> None:
@@ -306,4 +306,4 @@ def _list_switches(proposal: MoveProposal, choices: Choices) -> Iterator[Switch]
     if "keep" in choices or would_return or replaces:
         nodes = {verdict.node for verdict in verdicts}
         where = verdicts[0].node if len(nodes) == 1 else "the targets"
-        yield choices.switch("keep", "k", f"keep the constraint: prefer {where}")
+        yield choices.switch("keep", "k", f"keep the constraint that prefers {where}")

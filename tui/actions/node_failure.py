@@ -17,7 +17,7 @@ FAIL_NODE = ActionSpec(
 POWER_ON = ActionSpec(
     "power_on",
     "Power on (demo)",
-    "Switch the simulated node on again, so that it rejoins the cluster",
+    "Power the simulated node back on, so that it rejoins the cluster",
     Scope.NODE,
 )
 

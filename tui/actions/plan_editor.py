@@ -71,7 +71,7 @@ class PlanEditor:
         if Editable.LEAVE_OUT in proposal.table.editable:
             is_out = bool(vms) and self._edits.left_out.issuperset(vms)
             toggle = partial(self._leave_out, vms, not is_out)
-            label = "Leave out its node" if proposal.traits.in_turns else "Leave out"
+            label = "Skip node" if proposal.traits.in_turns else "Leave out"
             yield RowAction("x", "Include" if is_out else label, toggle if vms else None)
         if Editable.TARGET in proposal.table.editable:
             ask = partial(self._ask_target, proposal, vms[0]) if len(vms) == 1 else None
@@ -146,7 +146,7 @@ async def _list_targets(proposal: AnyProposal, name: str) -> list[Option]:
     verdicts = (await backend.preview_separately([name], [node.name for node in nodes]))[name]
     context = await with_report(proposal.context)
     width = max((len(node.name) for node in nodes), default=0)
-    options = [Option("As first proposed")]
+    options = [Option("As originally proposed")]
     for node in nodes:
         verdict = advise(context, verdicts[node.name])
         free = free_memory_bytes(node, huge_pages=bool(vm.on_huge_pages))

@@ -22,14 +22,14 @@ from widgets.base.selection import Selection
 SHUT_DOWN_CLUSTER = ActionSpec(
     "shutdown_cluster",
     "Shut down the cluster",
-    "Stop all guests and storage, and on request the nodes, as before a power cut",
+    "Stop all guests and storage, and optionally the nodes, for example before a power cut",
     Scope.CLUSTER,
     command="shutdown-cluster",
 )
 START_CLUSTER = ActionSpec(
     "start_cluster",
     "Start the cluster",
-    "Start Pacemaker, storage and the VMs that ran before the cluster was shut down",
+    "Start Pacemaker, storage and the VMs that were running before the shutdown",
     Scope.CLUSTER,
     key=START_KEY,
     command="start-cluster",
@@ -95,7 +95,7 @@ class StartAction(_PowerAction):
         awaited, power = self._power.list_awaited(now), observe_power(now)
         silent = [name for name in awaited if power and name in power.silent_nodes]
         if awaited and len(silent) == len(list_hosts(now)):
-            self._runner.warn("No node answers yet, so the start cannot go on without some.")
+            self._runner.warn("No node is responding yet, so there is none to continue with.")
             return
         without = Choices(*silent)
 
@@ -112,4 +112,4 @@ class StartAction(_PowerAction):
             proposal = await propose_start(self._runner.context, options)
             return proposal_dialog(proposal, self._power.carry_out, switches)
 
-        self._runner.propose("Go on without a node" if awaited else START_CLUSTER.label, make)
+        self._runner.propose("Continue without a node" if awaited else START_CLUSTER.label, make)

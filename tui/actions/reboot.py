@@ -56,7 +56,7 @@ from widgets.base.selection import Selection
 ROLLING_REBOOT = ActionSpec(
     "rolling_reboot",
     "Rolling reboot",
-    "Reboot the nodes one after the other, while their VMs keep running elsewhere",
+    "Reboot the nodes one at a time, while their VMs keep running elsewhere",
     Scope.CLUSTER,
     command="rolling-reboot",
 )
@@ -96,15 +96,15 @@ class _Draft:
         if undecided:
             vms = f"{len(undecided)} VMs" if undecided[1:] else undecided[0]
             yield self._either("restart", "shut down", "r", f"restart {vms} elsewhere")
-            yield self._either("shut down", "restart", "w", "or shut down meanwhile")
-        yield self.options.switch(Pause.BEFORE, "p", "pause when a node is empty")
-        yield self.options.switch(Pause.AFTER, "e", "pause when it is back")
+            yield self._either("shut down", "restart", "w", "or shut down temporarily")
+        yield self.options.switch(Pause.BEFORE, "p", "pause after evacuating")
+        yield self.options.switch(Pause.AFTER, "e", "pause after rebooting")
         update = self.options.switch("update", "u", "run an update command")
         yield update if update.on else replace(update, ask=ask_update)
         if 0 < len(self.needing) < len(list_members(cluster)):
             yield self.options.switch("outdated", "n", "only outdated nodes")
         if not self.is_protected and protections(cluster.vms):
-            yield self.options.switch("protect", "b", "on-fail=block while migrating")
+            yield self.options.switch("protect", "b", "protect with on-fail=block")
 
     def _either(self, name: str, other: str, key: str, text: str) -> Switch:
         """Return a checkbox that unticks the other one."""
@@ -170,7 +170,7 @@ class RollingRebootAction:
                     Choices("update") if self._reboot.update else Choices(),
                 ),
             )
-            runner.propose("Reboot the nodes one after the other", make)
+            runner.propose("Reboot the nodes one at a time", make)
 
     async def _make(self, draft: _Draft, _variant: int) -> Confirmation:
         self._queue.require_free(alone=True)
@@ -237,7 +237,7 @@ class RollingRebootAction:
     async def _make_rest(self, choices: Choices, _variant: int) -> Confirmation:
         self._queue.require_free(alone=True)
         context = self._runner.context
-        switches = [choices.switch("end", "g", "give up, and leave it so")]
+        switches = [choices.switch("end", "g", "give up and leave things as they are")]
         if "end" in choices and (off := self._reboot.list_left_off(context.backend.cluster)):
             switches.append(choices.switch("start", "r", f"start {some_of(off)} again"))
         try:

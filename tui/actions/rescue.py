@@ -45,7 +45,7 @@ _BEGINS_S = 30.0
 
 def _other_ways(vm: VM, migration: Migration | None, reason: str) -> tuple[Line, ...]:
     if migration is not None and migration.phase is Phase.COPYING:
-        text = "allow more downtime, so that the migration may finish in time"
+        text = "allow more downtime, so that the migration can finish in time"
         return (plain(""), point(text, Tone.MUTED, own_key("D")))
     if vm.constraints and "remove its constraint" in reason:
         return (
@@ -63,7 +63,7 @@ def _recover_label(cluster: Cluster, chosen: Selection) -> str | None:
 ABORT = ActionSpec(
     "abort",
     "Abort",
-    "Abort the migration of the selected VM safely; recover it after a failed one",
+    "Safely abort the selected VM's migration, or recover the VM after a failed migration",
     Scope.VM,
     key="a",
     show=True,
@@ -74,7 +74,7 @@ ABORT = ActionSpec(
 GUARD = ActionSpec(
     "guard",
     "Guard",
-    "Guard the migration, so that a timeout does not restart the guest",
+    "Put the migrating VM into maintenance mode, so that a timeout cannot restart the guest",
     Scope.VM,
     urgent=True,
 )
@@ -117,12 +117,12 @@ class RescueAction:
         way = self._way(vm)
         if self._can_be_removed(vm):
             return Confirmation(
-                lines=(plain(f"The move of {vm.id} is queued, and has not started."),),
+                lines=(plain(f"The move of {vm.id} is queued and has not started."),),
                 enter=Answer("Remove from the queue", lambda: self._remove(vm)),
             )
         await self._until_it_copies(vm.id)
         if self._is_about_to_copy(vm.id):
-            return refused(f"{vm.id} is not copying memory yet: try again in a moment")
+            return refused(f"the memory copy of {vm.id} has not started yet; try again in a moment")
         context, cluster = self._runner.context, self._runner.backend.cluster
         if reason := why_no_rescue(context, cluster.vm(vm.id) or vm, way):
             dialog = refused(reason, *_other_ways(vm, cluster.migration(vm.id), reason))
@@ -140,7 +140,7 @@ class RescueAction:
             self._queue.remove(vm.id)
         else:
             self._runner.warn(
-                f"The move of {vm.id} has started meanwhile. Press {own_key('a')} to abort it."
+                f"The move of {vm.id} has already started. Press {own_key('a')} to abort it."
             )
 
     def _is_about_to_copy(self, vm: str) -> bool:

@@ -39,9 +39,9 @@ async def _propose_adoption(context: Context, domain: str) -> AnyProposal:
 _FIX = ActionSpec(
     "fix", "Fix", "Configure the VM for live migration", Scope.VM, "f", takes_marks=True
 )
-_ADOPT = ActionSpec("adopt", "Adopt", "Put the domain under Pacemaker (import)", Scope.DOMAIN, "I")
+_ADOPT = ActionSpec("adopt", "Adopt", "Let Pacemaker manage the domain (import)", Scope.DOMAIN, "I")
 _RELEASE = ActionSpec(
-    "release", "Release", "Take the VM out of Pacemaker; it keeps running", Scope.VM
+    "release", "Release", "Remove the VM from Pacemaker; the guest keeps running", Scope.VM
 )
 SETUPS = (
     Setup(_FIX, propose_fit),

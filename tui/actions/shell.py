@@ -28,7 +28,7 @@ class ShellAction:
         if self._runner.backend.cluster.report:
             return needs_cluster("a shell").what
         if self._runner.read_only:
-            return "vmferry was started read-only: it opens no shell"
+            return "vmferry is in read-only mode, so it cannot open a shell"
         return NO_NODE if chosen.node is None else None
 
     def begin(self, chosen: Selection) -> None:

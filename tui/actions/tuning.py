@@ -102,7 +102,7 @@ class _TuneAction(ABC):
 
     def _help(self, vm: str, command: Command) -> None:
         action = RunningAction(
-            (vm,), f"tuning the migration of {vm}", f"{vm}: its migration was not changed"
+            (vm,), f"tuning the migration of {vm}", f"The migration of {vm} was not changed"
         )
         backend, journal = self._runner.backend, self._runner.journal
         self._runner.carry_out(action, partial(tune_migration, backend, journal, vm, command))
@@ -175,7 +175,7 @@ def _list_choices(
     of an abort."""
     needed_ms = needed_downtime_ms(migration) if chosen is _Choice.PAUSE else None
     texts = {
-        _Choice.PAUSE: f"Finish with a pause{f' of {pause_text(needed_ms)}' if needed_ms else ''}",
+        _Choice.PAUSE: f"Finish with {pause_text(needed_ms) if needed_ms else 'more'} downtime",
         _Choice.ABORT: f"Abort: the guest stays on {migration.source}",
         _Choice.GUARD: "Keep copying: the timeout will not reboot the guest",
         _Choice.SPEED: "Raise the speed limit",
@@ -193,7 +193,7 @@ def _pause_dialog(vm: VM, migration: Migration, then: Then) -> Confirmation:
         return _explain(_no_downtime(vm, migration))
     command = guest_commands.set_downtime(vm.domain or vm.id, migration.source, needed_ms)
     pause, is_long = pause_text(needed_ms), needed_ms > LIVE_MS
-    effect = f"the guest does not respond for {pause} during switch-over"
+    effect = f"the guest will not respond for {pause} during the switchover"
     return Confirmation(
         lines=(
             _forecast(migration),
@@ -212,7 +212,7 @@ def _speed_dialog(vm: VM, migration: Migration | None, then: Then) -> Confirmati
     if migration.phase is not Phase.COPYING:
         return _explain(_not_copying(vm, migration))
     command = suggest_speed(vm, migration)
-    known = (heading("What is known"), *_speeds(vm, migration))
+    known = (heading("Speeds and limits"), *_speeds(vm, migration))
     if command is None:
         return _explain(_no_speed(vm, migration), *known)
     return Confirmation(
@@ -238,7 +238,7 @@ def _speeds(vm: VM, migration: Migration) -> Iterator[Line]:
     if rate is not None:
         yield point(f"current speed: {rate_text(rate)}")
     if dirty:
-        yield point(f"the guest dirties {rate_text(dirty)}")
+        yield point(f"the guest dirties memory at {rate_text(dirty)}")
     if needed is not None:
         yield point(f"needed to finish in time: {rate_text(needed)}")
     if limit:
@@ -248,7 +248,7 @@ def _speeds(vm: VM, migration: Migration) -> Iterator[Line]:
     unknown = "whether libvirt has another limit (virsh migrate-setspeed)"
     if rate is None:
         unknown = f"the current speed, {unknown}"
-    yield point(f"not known: {unknown}, and what the network can carry", Tone.MUTED, "?")
+    yield point(f"unknown: {unknown}, and the network's capacity", Tone.MUTED, "?")
 
 
 def _forecast(migration: Migration) -> Line:
@@ -260,13 +260,13 @@ def _forecast(migration: Migration) -> Line:
 def _no_downtime(vm: VM, migration: Migration) -> str:
     if not migration.pass_bytes:
         return (
-            f"the first pass over the memory of {vm.id} is still running, so the pause that it "
-            "needs is not known yet"
+            f"the first pass over the memory of {vm.id} is still running, so the required "
+            "downtime is not known yet"
         )
     if migration.remaining_bytes is None or not migration.rate_bytes_per_s:
-        return f"the migration speed of {vm.id} is not known, so neither is the pause that it needs"
+        return f"the migration speed of {vm.id} is unknown, so the required downtime is too"
     return (
-        f"{vm.id} would have to pause for more than {LONGEST_DOWNTIME_MS / 1000:.0f} s: that would "
+        f"{vm.id} would need more than {LONGEST_DOWNTIME_MS / 1000:.0f} s of downtime, which would "
         "no longer be a live migration"
     )
 
@@ -274,14 +274,14 @@ def _no_downtime(vm: VM, migration: Migration) -> str:
 def _no_speed(vm: VM, migration: Migration) -> str:
     limit, needed = vm.migration_speed_bytes_per_s, needed_rate_bytes_per_s(migration)
     if needed is None and migration.eta_s is not None and migration.deadline_s:
-        return f"{vm.id} migrates fast enough as it is"
+        return f"{vm.id} is already migrating fast enough"
     if not limit:
         return f"no speed limit is set for {vm.id}, so there is none to raise"
     if needed is None:
         return f"there is no sign yet that {vm.id} needs a higher limit"
     return (
-        f"{vm.id} migrates well below its limit of {rate_text(limit)}: a higher one would change "
-        "nothing"
+        f"{vm.id} is migrating well below its limit of {rate_text(limit)}, so a higher limit would "
+        "not help"
     )
 
 

@@ -31,7 +31,7 @@ def _move_back_label(cluster: Cluster, chosen: Selection) -> str | None:
 BRING_BACK = ActionSpec(
     "bring_back",
     "End standby",
-    "End the standby of the selected node, or move its VMs back (failback)",
+    "Take the selected node out of standby, or move its VMs back (failback)",
     Scope.NODE,
     key="b",
     show=True,
@@ -67,7 +67,7 @@ class EndStandbyAction:
                 partial(self._make_return, PlanEditor(self._runner), known.name),
             )
         elif node is not None:
-            self._runner.propose(f"End the standby of {node}", partial(self._make, node))
+            self._runner.propose(f"Take {node} out of standby", partial(self._make, node))
 
     def _why_not(self, name: str) -> str | None:
         if reason := self._queue.objection(alone=True):

@@ -30,10 +30,10 @@ VIEWER = ActionSpec(
     "W",
     changes=False,
 )
-_READ_ONLY = "vmferry was started read-only, and virt-viewer would let you type into the guest"
-_NO_SUDO = "virt-viewer cannot use sudo, so the login itself needs access to the screen's socket."
+_READ_ONLY = "vmferry is in read-only mode, and virt-viewer would let you type into the guest"
+_NO_SUDO = "virt-viewer cannot use sudo, so your login user needs access to the screen's socket."
 _NEEDS = (
-    "check that ssh gets in. virt-viewer logs in by itself, without sudo. "
+    "check that you can log in with ssh. virt-viewer logs in by itself, without sudo. "
     "For a password or a passphrase it needs ssh-askpass"
 )
 
@@ -48,7 +48,7 @@ class ViewerAction:
 
     def objection(self, chosen: Selection) -> str | None:
         if self._backend.cluster.history_position is not None:
-            return "no console while viewing the past"
+            return "the console is not available while you are viewing the past"
         if self._backend.cluster.report:
             return needs_cluster("a console").what
         vm = self._runner.selected_vm(chosen)
@@ -73,7 +73,7 @@ class ViewerAction:
             while following is not None:
                 following = await self._show_on_its_node(following)
         except VmferryError as error:
-            heading = f"No screen of {escape_control(vm.id)}"
+            heading = f"Cannot open the screen of {escape_control(vm.id)}"
             self._runner.ui.show_error(heading, error_content(error))
 
     async def _show_on_its_node(self, vm: VM) -> VM | None:
@@ -115,7 +115,7 @@ def _offer_command(vm: VM, access: Access, obstacle: str, caveats: list[str]) ->
     command = build_command(replace(access, is_local=False), vm.domain or vm.id)
     notes = list(caveats)
     if settings := list_missing_settings(access):
-        notes.append("A URI cannot hold all of your login. Add this to ~/.ssh/config:")
+        notes.append("Some SSH settings do not fit into a URI. Add this to ~/.ssh/config:")
         notes += [f"Host {access.host}", *(f"  {line}" for line in settings)]
     lead = f"{obstacle} Run this on a desktop with virt-viewer:"
     return PasteDialog(f"Screen of {vm.id} on {vm.node}", lead, shlex.join(command), notes)

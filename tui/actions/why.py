@@ -41,7 +41,7 @@ if TYPE_CHECKING:
 WHY = ActionSpec(
     "why",
     "Why",
-    "Explain its placement and recent events",
+    "Explain where VMs run, and what has happened recently",
     Scope.EITHER,
     key="w",
     changes=False,

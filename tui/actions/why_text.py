@@ -72,10 +72,12 @@ def keys_that_help(cluster: Cluster, subject: str) -> tuple[Step, ...]:
         return ()
     if cluster.migration(subject) is not None:
         if unprotected(cluster, vm) is not None:  # It can be neither aborted nor guarded.
-            return (Step("allow a longer pause, so that it can finish", key=DOWNTIME.key),)
+            return (
+                Step("allow more downtime, so that the migration can finish", key=DOWNTIME.key),
+            )
         abort = Step("abort the migration without restarting the guest", key=ABORT.key)
         is_safe = vm.maintenance or vm.migrate_to_on_fail == "block"
-        ways = "allow a longer pause" if is_safe else "guard it, or allow a longer pause"
+        ways = "allow more downtime" if is_safe else "guard it, or allow more downtime"
         return (abort, Step(f"{ways}, so that the migration can finish", key=DOWNTIME.key))
     return (Step("start it", key="P"),) if presence(cluster, vm) is Presence.OFF else ()
 
@@ -130,7 +132,9 @@ def _outcome(past: Explanation, at: float, told: str) -> Iterator[Content]:
     for each in past.remainders:
         yield styled(f"⚠ {each.text}", Tone.WARN)
         if each.key is not None:
-            what = "remove its constraints" if each.constraints_of else "end the standby"
+            what = (
+                "remove its constraints" if each.constraints_of else "take the node out of standby"
+            )
             yield keyed(each.key, f"{what} (shows a preview first)")
     title, others = "Other outages (their causes are in History, key 4)", past.others
     if past.event.vm != past.subject:
@@ -154,7 +158,7 @@ def _reasons(now: PlacementReasons) -> Iterator[Content]:
 def _past(past: Explanation, at: float, told: str) -> Iterator[Content]:
     if past.event is None:
         if past.since is not None:
-            yield styled(f"No event was found since {moment_text(past.since, at)}.", Tone.MUTED)
+            yield styled(f"No events were found since {moment_text(past.since, at)}.", Tone.MUTED)
         return
     yield from heading("What happened")
     fencings = [e for e in past.event.all() if e.kind == FENCED and e not in past.chain]

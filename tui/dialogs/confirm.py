@@ -23,6 +23,7 @@ from textual.worker import Worker
 
 from backends.model.cluster import CibVersion
 from backends.model.errors import VmferryError
+from backends.model.keys import spell_key
 from tui.dialogs.content import (
     Answer,
     Confirmation,
@@ -47,7 +48,7 @@ from widgets.base.marks import Tone
 from widgets.base.text import escape_control
 
 _CHANGED = "⚠ The cluster has changed, and so has the plan. Please read it again."
-_TOO_EARLY = "⚠ Enter was pressed before the plan was shown. Nothing was sent yet."
+_TOO_EARLY = "⚠ You pressed Enter before the plan was shown. Nothing was sent yet."
 _MOST_CHANGES = 3
 _SPARE_CELLS = 6
 _CHECKBOXES_IN_SIGHT = 8
@@ -112,14 +113,14 @@ class ConfirmDialog(Modal[Then]):
             "option",
             "Option",
             id="proposal.option",
-            tooltip="The dialog's next choice",
+            tooltip="Switch to the next choice",
         ),
         Binding(
             "d,ctrl+d",
             "toggle_details",
             "Details",
             id="proposal.details",
-            tooltip="Steps, all commands and risks",
+            tooltip="Show all steps, commands and risks",
         ),
     ]
 
@@ -331,9 +332,12 @@ class ConfirmDialog(Modal[Then]):
             self._show_edits()
 
     def _key_label(self, key: str) -> str:
+        return spell_key(self._key_to_press(key))
+
+    def _key_to_press(self, key: str) -> str:
         """Return a key as it has to be pressed: with Ctrl, if a plain letter would go into the
         input line."""
-        return f"^{key}" if key.isalpha() and self.query_one("#word").display else key
+        return f"ctrl+{key}" if key.isalpha() and self.query_one("#word").display else key
 
     async def _show_switches(self) -> None:
         """Show a checkbox for each switch, except those that have a row in the table of nodes."""
@@ -409,7 +413,7 @@ class ConfirmDialog(Modal[Then]):
         arrows.display = has_table
         first = ("Tab", "Done   ") if self._is_on_row() else ("↑↓", "Select  ")
         keys = _describe_key(*first) + _describe_key("←→", "Fold")
-        arrows.update(styled("Planning again …  ", Tone.WARN) if self._is_outdated else keys)
+        arrows.update(styled("Updating plan …  ", Tone.WARN) if self._is_outdated else keys)
         for link in self.query(_Link):
             action = actions.get(link.name or "")
             link.display = action is not None
@@ -446,7 +450,7 @@ class ConfirmDialog(Modal[Then]):
         if key.key == "ctrl+u" and isinstance(self.focused, Input) and self.focused.value:
             return False  # It erases a mistyped word, as in a shell, and turns no option.
         for switch in self._switches():
-            if key.key in (f"ctrl+{switch.key}", self._key_label(switch.key)):
+            if key.key in (f"ctrl+{switch.key}", self._key_to_press(switch.key)):
                 self._turn(switch)
                 return True
         if self._take_table_key(key.key):
@@ -478,7 +482,7 @@ class ConfirmDialog(Modal[Then]):
     def _take_table_key(self, key: str) -> bool:
         """Handle a key that edits or folds the table. Return whether it was one."""
         for letter in self._row_actions():
-            if key in (f"ctrl+{letter}", self._key_label(letter)):
+            if key in (f"ctrl+{letter}", self._key_to_press(letter)):
                 self._edit(letter)
                 return True
         table = self.query_one_optional(PlanTable)
@@ -583,7 +587,7 @@ def _what_changed(before: Confirmation | None, now: Confirmation) -> Iterator[Li
     yield Line(Content.styled(_CHANGED, "bold $warning"))
     old, new = _list_comparable_texts(before or now), _list_comparable_texts(now)
     changes = [f"new: {text}" for text in new if text not in old]
-    changes += [f"no longer: {text}" for text in old if text not in new]
+    changes += [f"removed: {text}" for text in old if text not in new]
     yield from (point(text, Tone.WARN) for text in changes[:_MOST_CHANGES])
     yield plain("")
 

@@ -14,6 +14,7 @@ from textual.events import Key, Paste
 from textual.reactive import var
 
 from backends.model.errors import VmferryError
+from backends.model.keys import spell_key
 from tui.dialogs.modal import Modal
 from widgets.base.text import escape_control
 from widgets.console.keys import sent_by
@@ -47,7 +48,7 @@ class ConsoleScreen(Modal[None]):
         Binding("t", "type", "Type", id="console.type", tooltip="Type into the guest"),
         Binding("y", "copy", "Copy", id="console.copy",
                 tooltip="Copy all lines, through the terminal (OSC 52)"),
-        Binding("end", "follow", "End", id="console.end", tooltip="To the newest line"),
+        Binding("end", "follow", "End", id="console.end", tooltip="Go to the newest line"),
     ]  # fmt: skip
 
     RECEIVER: ClassVar[str] = "guest"
@@ -120,10 +121,11 @@ class ConsoleScreen(Modal[None]):
         """Where the console is, and the keys that work now."""
         title = f"{self._heading}, {self._guest.state}"
         if self.typing:
-            keys = f"TYPING: every key goes to the {self.RECEIVER}  ·  Ctrl+G to stop"
+            stop = spell_key(STOP_TYPING)
+            keys = f"TYPING: every key goes to the {self.RECEIVER}  ·  {stop} to stop"
         else:
-            types = "" if self._read_only else "t types  ·  "
-            keys = f"{types}↑ ↓ scroll  ·  y copies all  ·  Esc closes"
+            types = "" if self._read_only else "t: type  ·  "
+            keys = f"{types}↑ ↓: scroll  ·  y: copy all  ·  Esc: close"
         if self._told != (title, keys):
             self._told = (title, keys)
             dialog = self.query_one("#dialog")
@@ -161,7 +163,7 @@ class ConsoleScreen(Modal[None]):
 
     def action_type(self) -> None:
         if self._read_only:
-            self._say("vmferry was started read-only: nothing can be typed")
+            self._say("vmferry is in read-only mode, so you cannot type here")
         else:
             self.typing = True
 

@@ -57,7 +57,7 @@ _MEANINGS = {
         Tone.BAD,
         "The guest keeps running, but its migration is expected to fail:",
     ),
-    VerdictKind.REBOOT: (Tone.BAD, "This is not a live migration: a guest is shut down."),
+    VerdictKind.REBOOT: (Tone.BAD, "This is not a live migration. A guest will be shut down."),
     VerdictKind.REFUSED: (Tone.BAD, "This cannot be done now."),
 }
 MEANINGS = {
@@ -217,7 +217,7 @@ def commands_lines(commands: Sequence[Command]) -> Iterator[Line]:
         yield heading("Command to be run" if len(commands) == 1 else "Commands to be run")
     for command in commands:
         if is_patch(command):
-            yield point(f"in one write: {command.purpose}")
+            yield point(f"in a single update: {command.purpose}")
         yield command_line(command)
 
 

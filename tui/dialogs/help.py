@@ -11,12 +11,11 @@ from textual.binding import Binding, BindingType
 from textual.containers import Vertical, VerticalScroll
 from textual.content import Content
 from textual.dom import DOMNode
-from textual.keys import format_key
 from textual.reactive import reactive
 
 from backends.analysis.moves.forecast import ForecastKind
 from backends.model.cluster import VMState
-from backends.model.keys import own_key
+from backends.model.keys import own_key, spell_key
 from tui.dialogs.chapters import Chapter, Entry, HelpText, one_page
 from tui.dialogs.modal import Modal
 from widgets.base.content import marked, styled
@@ -46,8 +45,8 @@ _DRAG = "To move a VM, drag it onto another node. You confirm the plan first."
 _MOUSE = Chapter(
     "Mouse",
     (
-        Entry("drag", "Move a VM to another node; Esc puts it back", other_words=("drop",)),
-        Entry("right click", "The menu of a VM or a node"),
+        Entry("drag", "Move a VM to another node; Esc cancels", other_words=("drop",)),
+        Entry("right click", "Open the menu of a VM or a node"),
     ),
 )
 
@@ -72,29 +71,35 @@ def _build_legend() -> tuple[Chapter, ...]:
             (
                 Entry(
                     FORECAST_MARKS[ForecastKind.LATE].glyph,
-                    "late: it would end after the timeout",
+                    "late: the migration will not finish before the timeout",
                     Tone.WARN,
                 ),
                 Entry(
                     FORECAST_MARKS[ForecastKind.STALLED].glyph,
-                    "stalled: at this rate it would never end",
+                    "stalled: at this rate, the migration will never finish",
                     Tone.BAD,
                 ),
                 Entry(
-                    GUARDED.glyph, "guarded: the timeout does not restart the guest", GUARDED.tone
+                    GUARDED.glyph,
+                    "guarded: the VM is in maintenance mode, so a timeout cannot restart the guest",
+                    GUARDED.tone,
                 ),
             ),
         ),
         Chapter(
-            "Findings of the doctor",
+            "Doctor findings",
             (
                 *(
                     Entry(mark.glyph, f"{mark.word}: {MEANINGS[state]}", mark.tone)
                     for state, mark in MARKS.items()
                 ),
-                Entry(WAITS.glyph, "waits: a confirmed fix, applied when its VM stops", WAITS.tone),
+                Entry(
+                    WAITS.glyph,
+                    "waits: a confirmed fix that is applied when its VM stops",
+                    WAITS.tone,
+                ),
                 Entry(own_key("f"), "a fix that vmferry can apply"),
-                Entry("→", "a fix to run yourself", Tone.MUTED),
+                Entry("→", "a fix that you must apply yourself", Tone.MUTED),
             ),
         ),
         Chapter(
@@ -115,11 +120,11 @@ class HelpScreen(Modal[None]):
     """`page`: the chapters of each column. `keys`: what the search finds besides symbols."""
 
     BINDINGS: ClassVar[list[BindingType]] = [
-        Binding("escape", "leave", "Close", id="help.close", tooltip="End the search; close"),
+        Binding("escape", "leave", "Close", id="help.close", tooltip="End the search, or close"),
         Binding("question_mark", "dismiss", "Close", id="help.shut", tooltip="Close the help"),
     ]
 
-    HINT = "type to search, such as keys or symbols  ·  Esc closes"
+    HINT = 'Type to search (try "keys" or "symbols")  ·  Esc: close'
 
     search: reactive[str] = reactive("")
 
@@ -179,8 +184,7 @@ def key_text(binding: Binding) -> str:
     key = binding.key.partition(",")[0]
     if key in CHANGEABLE or len(key) == 1:
         return own_key(CHANGEABLE.get(key, key))
-    names = {"enter": "Enter", "escape": "Esc", "tab": "Tab", "delete": "Del"}
-    return binding.key_display or names.get(key) or format_key(key)
+    return binding.key_display or spell_key(key)
 
 
 def own_bindings(owner: type[DOMNode]) -> Iterator[Binding]:

@@ -18,9 +18,9 @@ from widgets.base.text import escape_control
 
 class LoginDialog(Modal[None]):
     AUTO_FOCUS = "Input"
-    HINT = "Enter sends it  ·  Esc skips this login"
+    HINT = "Enter: send  ·  Esc: skip this login"
     BINDINGS: ClassVar[list[BindingType]] = [
-        Binding("escape", "skip", "Skip", id="login.skip", tooltip="Go on without this login"),
+        Binding("escape", "skip", "Skip", id="login.skip", tooltip="Continue without this login"),
     ]
 
     def __init__(self, prompt: Prompt) -> None:

@@ -25,7 +25,7 @@ Shown = tuple[Content, Collection[str]]
 """A text, and the keys that it names."""
 RENEWED_EVERY_S = 0.25
 _ADVICE = "What to do  "
-_FOLDED = "… History ({}) has the whole error"
+_FOLDED = "… History ({}) shows the full error"
 
 
 class Dialog(Modal[bool]):

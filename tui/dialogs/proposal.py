@@ -88,11 +88,11 @@ def _choose_words(stakes: Stakes) -> tuple[tuple[str, ...], str]:
     """Return what may be typed, and what for. Each further consent adds a word."""
     purposes = {}
     if stakes.overfilled:
-        purposes[OVERFILL] = f"overfill {some_of(stakes.overfilled)}"
+        purposes[OVERFILL] = f"overcommit the memory of {some_of(stakes.overfilled)}"
     if stakes.losses:
         purposes[LOSE] = "accept the loss of state"
     if stakes.needs_unchecked:
-        purposes[UNCHECKED] = "go on without these checks"
+        purposes[UNCHECKED] = "continue without these checks"
     if not purposes:
         return stakes.words, stakes.purpose
     if stakes.purpose:
@@ -159,7 +159,7 @@ def _render_with_table(proposal: AnyProposal, overview: Overview) -> Iterator[Li
 def _render_table(overview: Overview) -> Iterator[Line]:
     """Yield the overview's table, unless it is empty. Its text serves to compare two plans."""
     if overview.rows or overview.nodes:
-        turns = (f"{each.node} {each.text or 'is emptied'}" for each in overview.nodes)
+        turns = (f"{each.node} {each.text or 'is evacuated'}" for each in overview.nodes)
         text = "\n".join((*sorted(map(describe_row, overview.rows)), *turns))
         yield Table(Content(text), overview=overview)
 
@@ -206,7 +206,7 @@ def _render_verdict(verdict: Verdict, *, in_title: bool) -> Iterator[Line]:
     if verdict.kind is VerdictKind.REBOOT and not any(map(verdict.restarts, verdict.vms)):
         meaning = "The live migration is expected to fail and stop a guest."
     elif verdict.kind.is_live and verdict.reboots:
-        tone, meaning = Tone.BAD, "Its side effects shut a guest down:"
+        tone, meaning = Tone.BAD, "As a side effect, a guest will be shut down:"
     rest = meaning if in_title else f"{', '.join(verdict.vms)} → {verdict.node}"
     yield Line(styled(f"{glyph} {verdict.title}", tone).stylize("bold") + styled(f"  {rest}"))
     yield from (point(reason, tone) for reason in verdict.reasons)

@@ -25,7 +25,7 @@ from widgets.base.text import escape_control
 class TargetDialog(Modal[None]):
     """`choose` is given the id of the chosen option."""
 
-    HINT = "Enter chooses  ·  Esc goes back"
+    HINT = "Enter: choose  ·  Esc: back"
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("escape", "dismiss", "Cancel", id="proposal.cancel", tooltip="Change nothing")
     ]

@@ -13,8 +13,9 @@ from textual.widgets import Input, Static
 from tui.dialogs.modal import Modal
 
 _EXPLANATION = (
-    "It runs in sh on each empty node, as root and without input, so it must not ask questions. "
-    "If it fails, that node stays empty and is not rebooted. To keep it for the next time, "
+    "The command runs in sh as root on each evacuated node. It gets no input, so it must not "
+    "ask questions. "
+    "If it fails, that node stays empty and is not rebooted. To save the command, "
     "set `update` in the configuration file."
 )
 
@@ -23,7 +24,7 @@ class UpdateDialog(Modal[None]):
     """`choose` is given the command, which may be empty."""
 
     AUTO_FOCUS = "Input"
-    HINT = "Enter shows the plan  ·  Esc goes back"
+    HINT = "Enter: show the plan  ·  Esc: back"
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("escape", "dismiss", "Cancel", id="proposal.cancel", tooltip="Change nothing")
     ]
@@ -39,7 +40,7 @@ class UpdateDialog(Modal[None]):
             with VerticalScroll(can_focus=False):
                 yield Static(_EXPLANATION, markup=False)
             with Vertical(id="foot"):
-                yield Input(self._command, placeholder="such as: dnf -y upgrade")
+                yield Input(self._command, placeholder="for example: dnf -y upgrade")
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
         event.stop()

@@ -55,7 +55,7 @@ class HistoryNavigator:
         found = next_incident(events, shown, towards)
         if found is None:
             which = "earlier" if towards < 0 else "later"
-            self._app.notify(f"No {which} incident is known.", title="The past")
+            self._app.notify(f"There is no known {which} incident.", title="The past")
         else:
             chosen = Selection(vm=found.vm, node=found.node)
             self.go(HistoryRequested(at=found.at, chosen=chosen))
@@ -83,9 +83,11 @@ class HistoryNavigator:
         from backends.history.backend import PastBackend
 
         if not isinstance(self._backend, HasHistory):
-            raise Refused("this cluster has no records")
+            raise Refused("this cluster has no recorded history")
         if wanted.towards > 0:
-            raise Refused("this is the present", fix=f"{own_key('[')} goes back")
+            raise Refused(
+                "you are already viewing the present", fix=f"press {own_key('[')} to go back"
+            )
         past = PastBackend(self._backend.record, wanted.at, self._backend)
         await past.open()
         return past

@@ -33,21 +33,22 @@ def _bind_tab(tab: Tab) -> Binding:
 
 KEYS: tuple[Binding, ...] = (
     Binding("slash", "filter", "Filter", key_display="/", id="filter",
-            tooltip="Show only what matches, in this view"),
+            tooltip="Filter this view"),
     Binding("i", "details", "Details", id="details", show=False,
-            tooltip="Open or close the details of what is selected"),
+            tooltip="Open or close the details of the selection"),
     Binding("J", "scroll_details(3)", "Details down", id="details.down", show=False,
             tooltip="Scroll the details down"),
     Binding("K", "scroll_details(-3)", "Details up", id="details.up", show=False,
             tooltip="Scroll the details up"),
     *map(_bind_tab, Tab),
-    Binding("tab", "page(1)", "Next page", id="page.next", tooltip="The next page of this tab"),
+    Binding("tab", "page(1)", "Next page", id="page.next",
+            tooltip="Go to the next page of this tab"),
     Binding("shift+tab", "page(-1)", "Previous page", id="page.before", show=False,
-            tooltip="The previous page of this tab"),
+            tooltip="Go to the previous page of this tab"),
     Binding("t", "visit('queue')", "Queue", id="queue", show=False,
-            tooltip="The queue of moves: reorder it, or take moves out"),
+            tooltip="Open the queue, to reorder or remove moves"),
     Binding("z", "stop_queue", "Stop queue", id="queue.stop", show=False,
-            tooltip="Cancel the rest of the queue; stop a rolling reboot, or the cluster's start"),
+            tooltip="Cancel the rest of the queue, or stop a rolling reboot or a cluster start"),
     Binding("Z", "pause_queue", "Pause queue", id="queue.pause", show=False,
             tooltip="Pause or resume the queue; continue a rolling reboot or a shutdown"),
     *(action.spec.binding() for action in ACTIONS if action.spec.key),
@@ -58,21 +59,21 @@ KEYS: tuple[Binding, ...] = (
     Binding("A", "acknowledge", "Seen", id="acknowledge", show=False,
             tooltip="Mark all events as read, and remove the REBOOTED marks"),
     Binding("full_stop", "menu", "Menu", key_display=".", id="menu", show=False,
-            tooltip="The actions for the selection, or for the marked VMs"),
+            tooltip="Show the actions for the selection, or for the marked VMs"),
     Binding("left_square_bracket", "app.step_history(-1)", "Earlier", key_display="[",
             id="past.earlier", show=False,
-            tooltip="Back into the past: the board before the last change"),
+            tooltip="Go back into the past, to the board before the last change"),
     Binding("right_square_bracket", "app.step_history(1)", "Later", key_display="]",
             id="past.later", show=False,
-            tooltip="Forward again: the board after the next change"),
+            tooltip="Go forward, to the board after the next change"),
     Binding("left_curly_bracket", "app.incident(-1)", "Earlier incident", key_display="{",
             id="past.incident.earlier", show=False,
-            tooltip="Back into the past: the board at the previous incident"),
+            tooltip="Go back into the past, to the previous incident"),
     Binding("right_curly_bracket", "app.incident(1)", "Later incident", key_display="}",
             id="past.incident.later", show=False,
-            tooltip="Forward again: the board at the next incident"),
+            tooltip="Go forward, to the next incident"),
     Binding("escape", "unfilter", "Back", id="unfilter", show=False,
-            tooltip="Close a notice, remove the filter, close the details, return from the past"),
+            tooltip="Close a notice, remove the filter, close the details, or leave the past"),
     Binding("p", "pause", "Pause", id="pause", show=False,
             tooltip="Pause the display, or resume it"),
     Binding("r", "refresh", "Refresh", id="refresh", show=False,
@@ -200,20 +201,20 @@ def _is_unsettled(name: str | None, controller: Controller, cluster: Cluster) ->
 
 
 _EVERYWHERE = (
-    Entry("Tab", "Next page"),
+    Entry("tab", "Next page"),
     Entry(".", "Menu: all actions"),
-    Entry(":", "Find, or a command"),
+    Entry(":", "Search, commands"),
     Entry("/", "Filter"),
     Entry("i", "Details ({down} {up} scroll)"),
     Entry("n N", "Next problem"),
     Entry("A", "Mark events read"),
-    Entry("[ ]", "The past: changes"),
-    Entry("{ }", "The past: incidents"),
-    Entry("Esc", "Back"),
+    Entry("[ ]", "Browse past changes"),
+    Entry("{ }", "Browse incidents"),
+    Entry("escape", "Back"),
     Entry("t", "Queue"),
-    Entry("z Z", "Stop, pause queue"),
-    Entry("p r", "Freeze, refresh"),
-    Entry("T M", "Theme, free mouse"),
+    Entry("z Z", "Stop / pause queue"),
+    Entry("p r", "Pause / refresh"),
+    Entry("T M", "Theme / mouse"),
     Entry("q", "Quit"),
 )
 _NAVIGATION = ("step", "page", "end", "to_end", "cursor_", "put_back", "targets", "pick_up")
@@ -252,7 +253,7 @@ def help_screen(view: AnyView, controller: Controller) -> HelpScreen:
         return Entry(keys, binding.tooltip, other_words=words)
 
     here = (each for each in keys_of(view) if not each.action.startswith((*_NAVIGATION, "mark")))
-    mark = Entry(own_key("x"), f"Mark ({own_key('ctrl+a').replace('ctrl+', '^')}: all)")
+    mark = Entry(own_key("x"), f"Mark ({own_key('ctrl+a')}: all)")
     marks = (mark for each in keys_of(view) if each.action == "mark")
     of_vm = actions("VM", Scope.VM, Scope.RESOURCE, Scope.EITHER, Scope.DOMAIN)
     page = (

@@ -65,8 +65,8 @@ from widgets.board import Board
 from widgets.board.shape import WIDE_LANE
 from widgets.details.pane import Details
 
-_NOT_YET = "No problem found so far. vmferry is still checking."
-_ONLY_MARKS = "Nothing is wrong now. Press {} to remove the marks of rebooted guests."
+_NOT_YET = "No problems found so far. vmferry is still checking."
+_ONLY_MARKS = "Nothing is wrong now. Press {} to clear the REBOOTED marks."
 _NOT_PICKED_UP = "No VM was picked up, so what you type is ignored until Enter or Esc."
 _NOT_MOVED = "No VM was picked up, so nothing is moved."
 _ANSWER_S = 15.0
@@ -447,7 +447,7 @@ class MainScreen(StackedScreen[None]):
         if found is None:
             said = _NOT_YET if self.controller.is_checking else "Nothing is wrong."
             if self.cluster.report and not self.controller.is_checking:
-                said = "No problem was found, but a report does not show them all."
+                said = "No problems were found, but a report does not show every kind of problem."
             marked = self.controller.session_events.marked_restarts
             self._answer(styled(_ONLY_MARKS.format(own_key("A")) if marked else said))
             self._draw()  # what was read last is no longer marked
@@ -502,13 +502,14 @@ class MainScreen(StackedScreen[None]):
         elif self.controller.power.action is not None:
             self._answer(
                 styled(
-                    f"A shutdown runs to its end. Afterwards, {own_key('U')} starts the cluster."
+                    "A shutdown cannot be cancelled. "
+                    f"When it has finished, press {own_key('U')} to start the cluster."
                 )
             )
         elif reboot.action is not None and not reboot.is_stopping and not is_last:
             reboot.stop_after_node()
         elif reboot.action is not None and (queue is None or queue.finished):
-            self._answer(styled("The rolling reboot stops once this node is back in service."))
+            self._answer(styled("The rolling reboot will stop once this node is back in service."))
         else:
             self._change_queue(self.controller.queue.stop)
 

@@ -14,20 +14,19 @@ from widgets.base.content import styled
 from widgets.base.marks import Tone
 
 GOES_ON = (
-    "Running migrations continue unwatched. Queued moves are not started. "
+    "Running migrations continue unsupervised. Queued moves are not started. "
     "vmferry cleans up at its next start."
 )
 _WAIT = (
-    "The board closes, but vmferry watches over running migrations until they end. "
+    "The board closes, but vmferry supervises running migrations until they end. "
     "Then it cleans up and exits."
 )
 _AT_ONCE = (
-    "Running migrations continue unwatched. If one fails, its VM can stay blocked or be rebooted. "
-    "vmferry cleans up at its next start."
+    "Running migrations continue unsupervised. If one fails, its VM may stay blocked or be "
+    "rebooted. vmferry cleans up at its next start."
 )
 _EITHER_WAY = (
-    "Either way, waiting moves are called off, and an evacuation or a rolling reboot "
-    "goes no further."
+    "Either way, queued moves are cancelled, and any evacuation or rolling reboot is interrupted."
 )
 _PREVENT = (
     "To prevent the reboot, stay and press {finish} to finish or guard the migration, "
@@ -57,7 +56,7 @@ def explain_no_switch(controller: Controller) -> Content | None:
     lines = [line for line in reasons_to_stay(controller) if line.plain]
     if not lines:
         return None
-    advice = styled("Switch when that has ended, or use a second terminal.")
+    advice = styled("Switch clusters when that has finished, or use a second terminal.")
     return Content("\n").join([*lines, Content(""), advice])
 
 
@@ -65,7 +64,7 @@ def quit_dialog(controller: Controller) -> Dialog:
     """Confirming it waits for what is under way. A further button quits at once."""
 
     def current() -> Shown:
-        lines = reasons_to_stay(controller) or [styled("Nothing is under way any more.")]
+        lines = reasons_to_stay(controller) or [styled("Nothing is running any more.")]
         if controller.runner.under_way:
             lines += _explain_choices()
         else:

@@ -111,7 +111,7 @@ class AuditService:
     def failure(self) -> str | None:
         """Why there is no answer; `None` if there is one, or if it is on its way."""
         if self._runner.backend.cluster.stale_pacemaker() is not None:
-            return "Pacemaker does not answer"
+            return "Pacemaker is not responding"
         return self._answer.what if isinstance(self._answer, VmferryError) else None
 
     @property

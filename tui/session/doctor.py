@@ -185,7 +185,7 @@ def _without(report: Report, nodes: frozenset[str]) -> Report:
     """The report, in which nothing is known of these nodes."""
     if not nodes:
         return report
-    seen = "it did not answer, and will be examined again"
+    seen = "it did not respond, and will be examined again"
     unknown = (Finding.of_silence(seen, n) for n in sorted(nodes))
     kept = (each for each in report.findings if not each.involves(nodes))
     return replace(report, findings=tuple(sorted((*kept, *unknown), key=lambda f: f.state.rank)))

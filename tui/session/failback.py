@@ -68,7 +68,7 @@ class FailbackService:
             vms = tuple(await find_returns(self._runner.context, node, former.away))
         except VmferryError as error:
             if is_news:
-                title = f"It is not known which VMs can return to {node}"
+                title = f"Cannot tell which VMs can return to {node}"
                 ui.notify(str(error), title, severity="warning")
             return
         self._offers[node] = vms
@@ -76,7 +76,7 @@ class FailbackService:
         if is_news and vms:
             which = f"{len(vms)} VMs" if vms[1:] else vms[0]
             ui.notify(
-                f"{node} is back. Press {own_key('b')} to return {which}.", timeout_s=_NOTICE_S
+                f"{node} is back. Press {own_key('b')} to move {which} back.", timeout_s=_NOTICE_S
             )
         elif is_news and former.doubt:
             self._runner.warn(f"{node} is back, but {former.describe_doubt()}.")

@@ -42,8 +42,8 @@ class MigrationWarnings:
         if (barred := unprotected(cluster, known)) is None:
             return
         self._runner.ui.notify(
-            f"{vm} can be neither guarded nor aborted: {barred.option}. "
-            f"{own_key('D')} allows a pause.",
+            f"The migration of {vm} cannot be guarded or aborted: {barred.option}. "
+            f"Press {own_key('D')} to allow more downtime.",
             severity="warning",
             timeout_s=min(20, migration.deadline_s or 20),  # it must not outlive the copy
         )

@@ -182,7 +182,7 @@ class HealthMonitor:
             found = await assess_mobility(backend, report) if report is not None else {}
         except VmferryError as error:
             if backend.cluster.stale_pacemaker() is None:  # otherwise the status line says it
-                self._runner.show_failure("not known which VMs can migrate live", error)
+                self._runner.show_failure("cannot tell which VMs can migrate live", error)
             found = self._mobilities
         finally:
             self._asking = False

@@ -67,7 +67,7 @@ class SessionHistory:
         if self.is_reading:
             return "reading the history …"
         return (
-            f"earlier events are not known: {self._failure}"
+            f"earlier events could not be read: {self._failure}"
             if self._failure
             else f"no recent events{self._expired}"
         )

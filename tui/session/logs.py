@@ -187,7 +187,7 @@ class LogService:
         words.append(f"{kept} line{'s' * (kept != 1)}")
         dropped = portion.dropped if portion is not None else 0
         if dropped:
-            words.append(f"{dropped} came too fast and were left out")
+            words.append(f"{dropped} arrived too fast and were skipped")
         if self._read.log.dropped:
             first = moment_text(self._read.log.lines[0].at, self._clock())
             words.append(f"{self._read.log.dropped} older ones were dropped, before {first}")
@@ -197,8 +197,8 @@ class LogService:
         if self._runner.backend.cluster.report:
             return "This tab needs a live cluster. Unpack the report to read its logs."
         if self._read.portion is None or not self._read.portion.has_past:
-            return "The logs are being read."
+            return "Reading the logs …"
         since = moment_text(self._since, self._clock())
         period = f"since {since}" if self.moment is None else f"in this period, from {since}"
-        lines = "No line" if self.only == LogFilter() else "No line matches"
+        lines = "No lines" if self.only == LogFilter() else "No matching lines"
         return f"{lines} {period}. Press {own_key('-')} to read further back."

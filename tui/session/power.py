@@ -48,7 +48,7 @@ class PowerService:
     def stop_start(self) -> None:
         if self._is_start and self.action is not None:
             key = own_key(START_KEY)
-            text = f"The start was stopped. What runs keeps running; {key} continues it."
+            text = f"The start was stopped. Running VMs keep running. Press {key} to continue."
             self._runner.interrupt(self.action, partial(self._runner.warn, text))
 
     def list_awaited(self, cluster: Cluster) -> list[str]:
@@ -79,7 +79,7 @@ class PowerService:
     def _make_heading(self, cluster: Cluster, power: Power) -> Task:
         storage: Span = (KEEP_STORAGE_ON, Tone.WARN)
         if power.state is PowerState.OFF:
-            facts = (("no guest and no resource runs", Tone.TEXT),)
+            facts = (("no guests or resources are running", Tone.TEXT),)
             return Task(("○ Cluster off", Tone.TEXT), facts, ((START_KEY, "Start the cluster"),))
         if power.state is PowerState.STOPPING:
             return Task(("◔ Stopping the cluster", Tone.BUSY), (storage,))
@@ -96,7 +96,7 @@ class PowerService:
             return task
         keys = [("z", "Stop")]
         if self.list_awaited(cluster):
-            keys.insert(0, (START_KEY, "Go on without…"))
+            keys.insert(0, (START_KEY, "Skip nodes…"))
         if (left_s := self.time_left_s) is not None:
-            task = replace(task, facts=((f"gives up in {duration_text(left_s)}", Tone.TEXT),))
+            task = replace(task, facts=((f"timeout in {duration_text(left_s)}", Tone.TEXT),))
         return replace(task, keys=tuple(keys))

@@ -54,7 +54,7 @@ class QueueService:
         """Return the dialog of new moves with a line on what they wait for, if anything."""
 
         def describe() -> Content:
-            return styled(self._describe_wait() or "Starts at once.", Tone.WARN)
+            return styled(self._describe_wait() or "Starts immediately.", Tone.WARN)
 
         can_be_confirmed = dialog.enter is not None or dialog.typed is not None
         if not can_be_confirmed or self._describe_wait() is None:
@@ -75,11 +75,11 @@ class QueueService:
         state = self.state
         if alone and state is not None and (not state.finished or self._takes_more):
             return (
-                f"a queue of {len(state.items)} is running: press {own_key('t')} to see or stop it"
+                f"a queue of {len(state.items)} is running; press {own_key('t')} to see or stop it"
             )
         for action in self._runner.under_way:
             if action.whole_node:
-                return f"vmferry is {action.what}: try again when that has ended"
+                return f"vmferry is {action.what}; try again when that has finished"
         return None
 
     def objection_to_move(self, vms: Collection[str]) -> str | None:
@@ -139,7 +139,7 @@ class QueueService:
             self._runner.refuse(proposal, error)
             return
         vms = tuple(move.vm for move in moves_of(proposal))
-        failed = QUEUE_FAILED if len(vms) > 1 else f"{vms[0]}: the move went wrong"
+        failed = QUEUE_FAILED if len(vms) > 1 else f"The move of {vms[0]} went wrong"
         action = RunningAction(vms, proposal.doing, failed, has_goal=True, is_move=True)
         self._runner.track_moves(host or action, proposal)
         if host is not None:

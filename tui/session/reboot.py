@@ -143,7 +143,10 @@ class RebootService:
             finally:
                 await cancel(running)
             if running.cancelled():
-                run.say(Stage.DONE, f"the rolling reboot is stopped; {own_key('Z')} continues it")
+                run.say(
+                    Stage.DONE,
+                    f"the rolling reboot is stopped; press {own_key('Z')} to continue it",
+                )
             elif (error := running.exception()) is not None:
                 if isinstance(error, VmferryError) and error.fix:
                     error.fix = _with_keys(error.fix)
@@ -173,11 +176,16 @@ class RebootService:
 
 def _with_keys(text: str) -> str:
     """The board's keys in place of the commands that go on."""
-    both = f"`{GO_ON}` resumes it, `{GIVE_UP}` abandons it"
-    text = text.replace(
-        AFTER_FAILED_UPDATE, f"press {own_key('Z')} to repeat or skip the update, or to give up"
-    )
-    text = text.replace(both, f"press {own_key('Z')} to resume or cancel it")
-    return text.replace(f"`{GO_ON}`", own_key("Z")).replace(
-        f"`{GIVE_UP}`", f"cancel it with {own_key('Z')}"
-    )
+    key = own_key("Z")
+    in_keys = {
+        AFTER_FAILED_UPDATE: f"press {key} to retry or skip the update, or to give up",
+        f"run `{GO_ON}` to resume, or `{GIVE_UP}` to abandon it": (
+            f"press {key} to resume or cancel it"
+        ),
+        f"run `{GO_ON}` or `{GIVE_UP}` first": f"press {key} to resume or cancel it first",
+        f"run `{GO_ON}`": f"press {key}",
+        f"`{GO_ON}`": key,
+    }
+    for commands, keys in in_keys.items():
+        text = text.replace(commands, keys)
+    return text

@@ -54,7 +54,7 @@ QUEUE_FAILED = "A move in the queue went wrong"
 _LATEST = 4
 _MOST_STATES = 4
 _BUG = "a bug in vmferry has interrupted this"
-_FIX_AFTER_BUG = "it is in the journal: vmferry finishes it at its next start"
+_FIX_AFTER_BUG = "the action is in the journal, so vmferry will finish it at its next start"
 
 
 class RunningAction(Struct, frozen=True):
@@ -163,7 +163,7 @@ class ActionRunner:
         try:
             await self.backend.refresh()
         except VmferryError as error:
-            self.show_failure("not refreshed", error)
+            self.show_failure("could not refresh", error)
 
     # The selection
 
@@ -443,7 +443,7 @@ class ActionRunner:
             self.ui.notify(problem, "Results of earlier migrations", timeout_s=15)
         found_open = find_interrupted(self.backend, self.journal)
         for each in found_open.left_alone:
-            self.ui.notify(str(each), "Unfinished work of an earlier run", timeout_s=15)
+            self.ui.notify(str(each), "Unfinished work from an earlier run", timeout_s=15)
         entries = list(found_open.entries)
         if not entries:
             return
@@ -451,11 +451,11 @@ class ActionRunner:
         if self.backend.writer is None:
             for entry in entries:
                 entry.release()
-            text = f"{found}. Nothing is done about it: {self.why_read_only}."
+            text = f"{found}. vmferry is leaving this as it is: {self.why_read_only}."
         else:
-            text = f"{found}. vmferry finishes this now."
+            text = f"{found}. vmferry is finishing this now."
             self._finish(entries)
-        self.ui.notify(text, "Unfinished work of an earlier run", timeout_s=15)
+        self.ui.notify(text, "Unfinished work from an earlier run", timeout_s=15)
 
     def _finish(self, entries: list[JournalEntry]) -> None:
         """Start finishing these interrupted journal entries in the background."""
@@ -482,7 +482,7 @@ def _make_resumed_action(entry: JournalEntry) -> RunningAction:
     intent, what = entry.intent, describe(entry.intent)
     vms = tuple(part.vm for part in intent.parts)
     return RunningAction(
-        vms, what, f"{what}: an earlier run left this unfinished, and finishing it has failed"
+        vms, what, f"{what}: an earlier run left this unfinished, and vmferry could not finish it"
     )
 
 

@@ -132,6 +132,8 @@ class TaskList:
         if checklist is not None and checklist.items:
             return (count_done(checklist.items), Tone.TEXT), (checklist.step, Tone.MUTED)
         progress = self._runner.steps.get(action)
+        if progress is not None and progress.text == action.what:
+            return ()  # The title says it.
         return ((progress.line if progress is not None else "checking", Tone.TEXT),)
 
     def _describe_reboot(
@@ -152,13 +154,13 @@ class TaskList:
         others: list[Span] = [(f"✔ {some_of(state.done)}", Tone.OK)] if state.done else []
         others += [(f"then {some_of(later)}", Tone.MUTED)] if later else []
         if self._reboot.runs_elsewhere(cluster):
-            turn = (f"{node} is back" if state.is_back else f"now {node}", Tone.STRONG)
+            turn = (f"{node} is back" if state.is_back else f"working on {node}", Tone.STRONG)
             yield Task(title, (count, turn, *others, ("in another vmferry", Tone.MUTED)))
             return
         turn = (f"stopped {'before' if state.is_between_turns else 'at'} {node}", Tone.STRONG)
         yield Task(("‖ Rolling reboot", Tone.WARN), (count, turn, *others), (("Z", "Continue"),))
         if state.off:
-            off = f"✖ {name_with_verb(state.off)} still OFF until it continues"
+            off = f"✖ {name_with_verb(state.off)} still OFF until you continue"
             yield Task(("", Tone.TEXT), ((off, Tone.BAD),))
         yield from list_output(list(self._reboot.output), len(self._reboot.output))
 
@@ -177,14 +179,14 @@ class TaskList:
         node, *later = state.left
         facts: list[Span] = []
         if self._reboot.is_stopping and later:
-            facts.append((f"stops after {node}", Tone.WARN))
+            facts.append((f"will stop after {node}", Tone.WARN))
         if state.off:
             facts.append((f"{name_with_verb(state.off)} off", Tone.WARN))
         if queue is not None and (queue.stopped or queue.paused):
             facts.append((queue.stopped or "paused", Tone.WARN))
         if (since := self._gone_since.get(node)) is not None:
             waited, limit = map(duration_text, (cluster.taken_at - since, BOOTS_WITHIN_S))
-            return [*facts, (f"rebooting for {waited}; giving up at {limit}", Tone.TEXT)]
+            return [*facts, (f"rebooting for {waited}; timeout after {limit}", Tone.TEXT)]
         doing = next((each.text for each in checklist.nodes if each.name == node), "")
         return [*facts, (checklist.step or doing, Tone.TEXT)]
 
@@ -200,7 +202,7 @@ def _list_turns(state: RebootState, checklist: Checklist) -> list[Item]:
 def _foreign_reboot(cluster: Cluster, due: list[str]) -> Task:
     """Only the marks on its nodes are known."""
     mark = next(node.rolling_reboot for node in cluster.nodes if node.rolling_reboot)
-    facts = ((f"not done: {some_of(due)}", Tone.TEXT), (f"begun by {mark}", Tone.MUTED))
+    facts = ((f"remaining: {some_of(due)}", Tone.TEXT), (f"started by {mark}", Tone.MUTED))
     return Task(("◔ Rolling reboot", Tone.WARN), facts)
 
 
@@ -218,7 +220,7 @@ def _queue(queue: QueueState, vms: Sequence[Item], migrating: list[str]) -> Task
     if queue.stopped is not None or queue.paused:
         facts.append((queue.stopped or "paused", Tone.WARN))
     elif migrating and not running:
-        facts.append((f"waits for {some_of(migrating)}", Tone.TEXT))
+        facts.append((f"waiting for {some_of(migrating)}", Tone.TEXT))
     elif queue.eta_s:
         facts.append((f"about {duration_text(queue.eta_s)} left", Tone.TEXT))
     if running and not migrating:

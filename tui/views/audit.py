@@ -16,7 +16,7 @@ from widgets.tables.audit import LossTable
 
 class FailoverView(View[LossTable]):
     NAME, TAB, TITLE = "audit", Tab.HEALTH, "Failover"
-    ABOUT = "The audit: what the failure of each node would do to the VMs"
+    ABOUT = "What would happen to the VMs if a node failed (the audit)"
 
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("d", "detail", "Density", id="audit.detail",
@@ -30,7 +30,11 @@ class FailoverView(View[LossTable]):
 
     def draw(self, cluster: Cluster) -> None:
         audits = self.services.audits
-        why = "only the present is audited" if cluster.history_position else audits.failure
+        why = (
+            "the audit is not available for the past"
+            if cluster.history_position
+            else audits.failure
+        )
         unfolded = self._shows_all or bool(self.filters)
         self.widget.show_audit(audits.audit, cluster.taken_at, why, passing=unfolded)
 

@@ -18,7 +18,7 @@ class CommandsView(View[CommandList]):
 
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("d", "detail", "Density", id="commands.detail",
-                tooltip="Show or hide the commands that only read"),
+                tooltip="Show or hide read-only commands"),
     ]  # fmt: skip
 
     _shows_reads = False

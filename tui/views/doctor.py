@@ -16,7 +16,7 @@ from widgets.doctor.view import DoctorView
 
 class FindingsView(View[DoctorView]):
     NAME, TAB, TITLE = "doctor", Tab.HEALTH, "Doctor"
-    ABOUT = "What keeps VMs from migrating live, and how to fix it"
+    ABOUT = "What prevents VMs from migrating live, and how to fix it"
 
     _counted: tuple[Report | None, Count | None] = (None, None)
 

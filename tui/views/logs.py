@@ -24,7 +24,7 @@ _AROUND = 8
 
 class LogsView(View[LogView]):
     NAME, TAB, TITLE = "logs", Tab.LOGS, "Logs"
-    ABOUT = "What the nodes log, in chronological order"
+    ABOUT = "The logs of all nodes, in chronological order"
 
     _is_behind = False
 

@@ -31,7 +31,7 @@ _Row = tuple[Mark, str, Selection]
 
 class ProblemsView(View[KeyedTable]):
     NAME, TAB, TITLE = "problems", Tab.HEALTH, "Problems"
-    ABOUT = "What is wrong now, failed operations, and constraints of moves and bans"
+    ABOUT = "Current problems, failed operations, and constraints left by moves and bans"
 
     def make_widget(self) -> KeyedTable:
         self._rows: dict[str, _Row] = {}
@@ -80,10 +80,10 @@ def _rows(
 ) -> Iterator[tuple[str, _Row]]:
     """By keys that stay the same while a text counts down."""
     if cluster.report:
-        text = cluster.limitation or "a report does not show problems of libvirt and the guests"
+        text = cluster.limitation or "a report does not show problems with libvirt or the guests"
         yield "report", (_UNKNOWN, text, Selection())
     elif not health.urgent:
-        text = "No problem was found. Tab shows what could go wrong."
+        text = "No problems found. Press Tab to see what could go wrong."
         yield "fine", (GRADE_MARKS[Grade.FINE], text, Selection())
     for cause in health.urgent:
         yield from _with_effects(health, cause, now)

@@ -21,7 +21,7 @@ NO_LIMIT = "the limit applies only to waiting VMs that were dropped together"
 
 class QueueView(View[QueueTable]):
     NAME, TAB, TITLE = "queue", Tab.LIST, "Queue"
-    ABOUT = "The queue of moves: its order, and how long it takes"
+    ABOUT = "The queued moves, their order, and how long they will take"
 
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("circumflex_accent,shift+up", "sooner", "Sooner", key_display="^",

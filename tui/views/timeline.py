@@ -41,7 +41,7 @@ class EventsView(View[Timeline]):
         if moment is not None:
             self.show_on_board(chosen, moment)
         else:
-            self.show_text("What happened then", self.widget.whole(event), chosen)
+            self.show_text("What happened at that time", self.widget.whole(event), chosen)
 
     def count(self) -> Count | None:
         unread = len(self.services.health_monitor.unread)

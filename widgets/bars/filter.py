@@ -56,7 +56,7 @@ class FilterLine(Horizontal):
     def compose(self) -> ComposeResult:
         yield Label("/")
         yield _Text(
-            placeholder="text · tag:prod · web,db either · !web not · Enter keeps · Esc removes",
+            placeholder="text · tag:prod · web,db (or) · !web (not) · Enter: keep · Esc: clear",
             compact=True,
         )
 

@@ -214,14 +214,8 @@ class StatusLine(Widget):
 
     def _may_fail(self, audit: Audit, longest: int) -> Content:
         """Whether the cluster can lose any node, or which one it cannot, and why."""
-        reason = why_no_failover(audit, self._clock())
         well = audit.is_survived and not audit.has_reservations
-        text = f"cannot lose a node: {reason}" if reason else summary(audit, self._clock())
-        if audit.is_survived and audit.nodes_without_libvirt and len(text) > longest:
-            # Cut off, the summary would say the opposite.
-            text = f"failover at risk: libvirt is down on {all_of(audit.nodes_without_libvirt)}"
-        elif audit.is_survived and audit.has_reservations and len(text) > longest:
-            text = f"failover at risk: {text.partition(', but ')[2]}"
+        text = _describe_failover(audit, self._clock())
         if self.health.worst is not None and len(text) > longest:
             text = text.partition(":")[0]  # one message at a time
             if len(text) > longest:
@@ -266,14 +260,14 @@ class StatusLine(Widget):
         for each in stale[:_MOST_STALE]:
             yield self._stale_line(each)
         if (more := len(stale) - _MOST_STALE) > 0:
-            do = "do" if more > 1 else "does"
-            yield Content.styled(f"⚠ and {more} more {do} not answer", "$warning")
+            verb = "are" if more > 1 else "is"
+            yield Content.styled(f"⚠ and {more} more {verb} not responding", "$warning")
 
     def _stale_line(self, stale: StaleSource) -> Content:
         where = f" on {escape_control(stale.node)}" if stale.node else ""
         age = max(0, round(self._clock() - stale.since))
         since = moment_text(stale.since, self._clock())
-        how = "late" if stale.late else "unreachable"
+        how = "slow" if stale.late else "unreachable"
         return Content.assemble(
             (f"⚠ {escape_control(stale.source)}{where}: {how} since {since}", "$warning"),
             (
@@ -284,12 +278,27 @@ class StatusLine(Widget):
         )
 
 
+def _describe_failover(audit: Audit, now: float) -> str:
+    """Return the audit's result with the verdict first, so that it stays true if it is cut off."""
+    if reason := why_no_failover(audit, now):
+        return f"no failover: {reason}"
+    text = summary(audit, now)
+    if not audit.is_survived:
+        return text
+    if audit.nodes_without_libvirt:
+        return f"failover at risk: libvirt is down on {all_of(audit.nodes_without_libvirt)}"
+    if audit.has_reservations:
+        return f"failover at risk: {text.partition(', but ')[2]}"
+    _, comma, conditions = text.partition(", ")
+    return f"N+1 OK{comma}{conditions}"
+
+
 def _describe_report(report: OpenReport) -> Iterator[Content]:
     yield Content.styled(escape_control(report.text), "bold $warning")
     for warning in report.warnings[:_MOST_STALE]:
         yield Content.styled(f"⚠ {escape_control(warning)}", "$warning")
     if (more := len(report.warnings) - _MOST_STALE) > 0:
-        yield Content.styled(f"⚠ and {more} more, which `vmferry status` lists", "$warning")
+        yield Content.styled(f"⚠ and {more} more; `vmferry status` lists them all", "$warning")
 
 
 def _unexplained(cluster: Cluster) -> tuple[StaleSource, ...]:
@@ -362,7 +371,7 @@ def _quorum(cluster: Cluster) -> Content:
     if cluster.stale_pacemaker() is not None:
         return Content.styled("◌ quorum?", MUTED)
     if cluster.quorum is None:
-        return Content.styled("? quorum not known", "$warning")
+        return Content.styled("? quorum unknown", "$warning")
     if cluster.quorum:
         return Content.styled("✔ quorum", "$success")
     return Content.styled("✖ no quorum", "bold $error")

@@ -42,5 +42,5 @@ class TooSmall(Widget):
         has = self.app.size
         return Content(
             f"This terminal is {has.width}×{has.height}.\n"
-            f"vmferry needs {SMALLEST[0]}×{SMALLEST[1]}: make it larger."
+            f"Enlarge it to at least {SMALLEST[0]}×{SMALLEST[1]}."
         )

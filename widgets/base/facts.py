@@ -22,9 +22,9 @@ def constraint_text(constraint: Constraint) -> str:
     """What a leftover constraint does."""
     node = constraint.node or "an unknown node"
     if constraint.kind is ConstraintKind.PREFER:
-        text = f"it runs on {node} whenever possible"
+        text = f"the VM runs on {node} whenever possible"
     else:
-        text = f"it may not run on {node}, even as a last resort"
+        text = f"the VM must not run on {node}, even as a last resort"
     return f"{text}; until {constraint.expires}" if constraint.expires else text
 
 

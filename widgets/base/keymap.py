@@ -7,7 +7,7 @@ from functools import cache
 
 from textual.binding import Binding
 
-from backends.model.keys import DEFAULT_KEYS, own_key
+from backends.model.keys import DEFAULT_KEYS, own_key_id
 
 
 @cache
@@ -19,12 +19,12 @@ def _name_in_textual(key: str) -> str:
 
 
 CHANGEABLE = {_name_in_textual(key): key for key in DEFAULT_KEYS.values()}
-"""The defaults as they are printed, by their names in Textual."""
+"""The defaults as the configuration writes them, by their names in Textual."""
 
 
 def bound_key(default: str) -> str:
     """Return Textual's name for the key that the operator presses in place of this default."""
-    return _name_in_textual(own_key(CHANGEABLE.get(default, default)))
+    return _name_in_textual(own_key_id(CHANGEABLE.get(default, default)))
 
 
 def build_keymap(bindings: Iterable[Binding]) -> dict[str, str]:

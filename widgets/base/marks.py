@@ -128,7 +128,7 @@ MOBILITY_MARKS = {
     MobilityKind.FAILS: Mark("⊗", "would fail", Tone.BAD),
     MobilityKind.REBOOT: Mark("⊘", "reboot", Tone.WARN),
     MobilityKind.STAYS: Mark("‖", "stays", Tone.MUTED),
-    MobilityKind.UNKNOWN: Mark("?", "not known", Tone.MUTED),
+    MobilityKind.UNKNOWN: Mark("?", "unknown", Tone.MUTED),
 }
 """What a move of a VM would be, as the scheduler and the doctor said last."""
 
@@ -136,10 +136,10 @@ LIVE_MIGRATABLE = Badge("⇄", "can be migrated live", Tone.MUTED)
 LIVE_WITH_OTHERS = Badge("◐", "can be migrated live, with side effects", Tone.WARN, "side effects")
 WOULD_FAIL = Badge("⊗", "a live migration would fail", Tone.BAD, "move fails")
 WOULD_REBOOT = Badge("⊘", "a move would reboot it", Tone.WARN, "move reboots")
-MOVE_UNKNOWN = Badge("?", "not yet known whether it can migrate live", Tone.MUTED)
+MOVE_UNKNOWN = Badge("?", "not yet checked for live migration", Tone.MUTED)
 CONSTRAINT_LEFT = Badge("⚑", "a move or ban has left a constraint", Tone.WARN, "constraint")
 HAS_FAILED = Badge("✖", "Pacemaker has recorded a failure", Tone.BAD)
-REBOOTED = Badge("↻", "its guest was rebooted; A removes the mark", Tone.WARN)
+REBOOTED = Badge("↻", "the guest was rebooted; press A to clear the mark", Tone.WARN)
 QUEUED = Badge("◷", "its move is queued", Tone.BUSY)
 UNMANAGED = Badge("‖", "Pacemaker does not manage it", Tone.WARN, "not managed")
 MOBILITY_BADGES = {

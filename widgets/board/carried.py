@@ -150,7 +150,7 @@ def paint_slot(
     offer = session.offer(node) or DropVerdict()
     ground = ground_of(offer) if filled else Background.PLAIN
     tone, verdict = tone_of(offer), offer.verdict
-    said: Span = (" … asking", Tone.MUTED)
+    said: Span = (" … checking", Tone.MUTED)
     if verdict is not None:
         said = (f" {name_verdict(verdict, width - 3)}", Tone.STRONG if filled else tone)
     if verdict is not None and verdict.kind is VerdictKind.REFUSED:

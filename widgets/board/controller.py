@@ -181,7 +181,7 @@ class BoardController:
         """Post why the selected card cannot be moved."""
         if (domain := self.selection.domain) is not None:
             reason = f"{domain} has no resource, so Pacemaker cannot move it."
-            reason += f" {own_key('I')} adopts it."
+            reason += f" Press {own_key('I')} to adopt it."
             self._say(messages.Unmovable(domain, reason))
         self.sources(filter(None, [self.selection.vm]), complain=True)
 

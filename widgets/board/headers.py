@@ -151,8 +151,9 @@ def paint_row(
         tone = Tone.STRONG if pointed_at else tone_of(offer)
         parts: list[_Spans] = [([(f"{words[0][0]:<10}", tone)], best), *facts]
     else:
-        count, tone = _counted(column, header.filtered)
-        count = count.rjust(13 if header.filtered else 8)
+        cells = 13 if header.filtered else 8
+        count, tone = _counted(column, header.filtered, cells)
+        count = count.rjust(cells)
         spans += [("DC" if node.is_dc else "  ", Tone.ACCENT), (count, tone)]
         parts = list(_summary(header, width))
     for left, right in parts:
@@ -260,7 +261,7 @@ def _rule(header: Header, width: int, look: StyleLookup) -> Line:
 
 def _state(header: Header) -> list[Span]:
     node, mark = header.node, header.mark
-    spans = [("being emptied" if header.column.emptied else mark.word, mark.tone)]
+    spans = [("evacuating" if header.column.emptied else mark.word, mark.tone)]
     if node.health:
         spans.append((f", health {node.health}", Tone.WARN))
     if node.rolling_reboot and not is_rebooting(node):
@@ -272,8 +273,10 @@ def _state(header: Header) -> list[Span]:
 
 def _load(header: Header, width: int, lines: int) -> list[_Spans]:
     column, node, history = header.column, header.node, header.column.trend
-    words, (count, tone) = _state(header), _counted(column, header.filtered)
-    if sum(cell_len(text) for text, _ in words) + cell_len(count) >= width:
+    words = _state(header)
+    room = width - sum(cell_len(text) for text, _ in words) - 1
+    count, tone = _counted(column, header.filtered, room)
+    if cell_len(count) > room:
         count = " " + count.rpartition(" ")[0]  # The state matters more than the word "VMs".
     state: _Spans = (words, [(count, tone)])
     if not column.numbers_known and column.trouble:
@@ -317,7 +320,7 @@ def _memory(node: Node, width: int) -> _Spans:
     return _gauge("mem", percent, number, "", width)
 
 
-def _counted(column: Column, filtered: bool) -> Span:
+def _counted(column: Column, filtered: bool, room: int) -> Span:
     if not column.is_total_known:
         return f"{UNKNOWN} VMs", Tone.MUTED
     noun = "VM" if column.total == 1 else "VMs"
@@ -325,7 +328,9 @@ def _counted(column: Column, filtered: bool) -> Span:
         shown = sum(not card.arriving for card in column.cards)
         return f"{shown} of {column.total} {noun}", Tone.ACCENT
     if column.unmanaged:
-        return f"{column.total}+{len(column.unmanaged)} VMs", Tone.MUTED
+        whole = f"{column.total} {noun}, {len(column.unmanaged)} unmanaged"
+        short = f"{column.total}+{len(column.unmanaged)} VMs"
+        return whole if len(whole) <= room else short, Tone.MUTED
     return f"{column.total} {noun}", Tone.MUTED
 
 
@@ -336,7 +341,7 @@ def _verdict(node: Node, offer: DropVerdict, width: int, lines: int) -> list[_Sp
     if offer.home:
         return [([("● here now", Tone.MUTED)], []), load]
     if offer.verdict is None:
-        return [([("… asking", Tone.MUTED)], []), load]
+        return [([("… checking", Tone.MUTED)], []), load]
     words, star = name_verdict(offer.verdict, width), f"{BEST.glyph} {BEST.word}"
     if cell_len(words + star) >= width:
         star = BEST.glyph

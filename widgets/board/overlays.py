@@ -42,8 +42,9 @@ def paint_foot(
 def _hints(drag: Dragging) -> tuple[str, ...]:
     """The keys that work now, the longest wording first: the reason comes before them."""
     if drag.by_mouse:
-        return "Release to drop  Esc back ", "Esc back "
-    how = "Enter drops  Esc back "
+        return "Release to drop  Esc: cancel ", "Esc: cancel "
     if drag.target is not None:
-        return f"Tab list  {how}", how, "Enter drops "
-    return f"← → or type a node's name  Tab list  {how}", f"Tab list  {how}", how
+        how = "Enter: move here  Esc: cancel "
+        return f"Tab: list  {how}", how, "Enter: move here "
+    how = "Tab: list  Esc: cancel "
+    return f"Choose a node with ← → or type its name  {how}", f"← →: choose  {how}", how

@@ -34,7 +34,7 @@ _ONE_LINE_FROM = 64
 _FEW = 8
 """So many nodes can be compared at a glance."""
 _LONGEST_NAME = 16
-_TITLE = " targets, the best first "
+_TITLE = " targets, best first "
 
 
 def place(viewport: Viewport, count: int, *, left: bool) -> Region:
@@ -102,7 +102,7 @@ class TargetList(Struct, frozen=True):
         name: Span = (f" {fit(self.names.shorten(target.node.name, cells), cells)}  ", Tone.STRONG)
         room = self.region.width - len("│▌│") - cell_len(name[0])
         offer, verdict = target.offer, target.offer.verdict
-        word, tone = "… asking", Tone.MUTED
+        word, tone = "… checking", Tone.MUTED
         if verdict is not None:
             star = f" {BEST.glyph}" if offer.best else ""
             word, tone = name_verdict(verdict, room - len(star)) + star, verdict_mark(verdict).tone

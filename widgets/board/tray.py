@@ -15,7 +15,7 @@ from widgets.board.names import NO_NAMES, Names
 from widgets.board.scene import Card, Column
 
 _TITLE = " not running "
-_TITLE_IF_UNKNOWN = " not known "
+_TITLE_IF_UNKNOWN = " state unknown "
 _LONGEST_NAME = 28
 _MORE_CELLS = len(" +9999 ")
 

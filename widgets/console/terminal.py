@@ -149,7 +149,7 @@ class GuestTerminal:
             self._waiting = newest
             self._stream = pyte.ByteStream(self._screen)  # it may wait for the end of a sequence
             self.feed(_NO_MARGINS)
-            self.say("The guest wrote too fast: some of its output is missing here")
+            self.say("The guest wrote too fast, so some of its output is missing here")
 
     def feed(self, data: bytes) -> None:
         """Interpret this at once. pyte fails on some sequences; the rest of their line is then

@@ -56,15 +56,15 @@ def node_lines(
         if stale.node == node.name:
             since = moment_text(stale.since, cluster.taken_at)
             yield styled(
-                f"⚠ {stale.source} has not answered since {since}: {stale.reason}", Tone.WARN
+                f"⚠ {stale.source} has not responded since {since}: {stale.reason}", Tone.WARN
             )
     yield from failures_of(cluster, None, node.name)
     if node.standby:
         yield Content("")
-        yield keyed("b", "end its standby, and bring its VMs back")
+        yield keyed("b", "take it out of standby, and move its VMs back")
     elif node.can_host:
         yield Content("")
-        yield keyed("e", "evacuate it: empty it, then put it in standby")
+        yield keyed("e", "evacuate it, then put it into standby")
     yield from _fencing(cluster, node, assessment.report)
 
 
@@ -74,13 +74,13 @@ def _if_lost(cluster: Cluster, node: Node) -> Iterator[Content]:
         return
     unplaced = find_stranded(cluster, node)
     if unplaced is None:
-        yield field("if it fails", "not known whether its VMs fit elsewhere")
+        yield field("if it fails", "cannot tell whether its VMs fit elsewhere")
     elif unplaced:
         names = ", ".join(map(escape_control, unplaced))
-        text = styled(f"no memory elsewhere for {names}", Tone.WARN)
+        text = styled(f"not enough memory elsewhere for {names}", Tone.WARN)
         yield Content.assemble(field("if it fails", ""), text)
     else:
-        yield field("if it fails", "the others have enough memory")
+        yield field("if it fails", "the other nodes have enough memory")
 
 
 def _fencing(cluster: Cluster, node: Node, report: Report | None) -> Iterator[Content]:
@@ -103,14 +103,14 @@ def _hypervisor(node: Node, now: float) -> Iterator[Content]:
     yield from heading("libvirt")
     hypervisor = node.hypervisor
     if hypervisor.state is HypervisorState.UP:
-        yield styled("✔ answers", Tone.OK)
+        yield styled("✔ responding", Tone.OK)
         yield field("libvirt", hypervisor.libvirt)
         yield field("QEMU", hypervisor.emulator)
         if hypervisor.daemons.stopped:
             yield field("stopped", ", ".join(hypervisor.daemons.stopped))
         return
     since = f", since {moment_text(hypervisor.since, now)}" if hypervisor.since else ""
-    word = "not reachable" if hypervisor.state is HypervisorState.DOWN else "not known"
+    word = "unreachable" if hypervisor.state is HypervisorState.DOWN else "unknown"
     yield styled(f"⚠ {word}{since}", Tone.WARN)
     if hypervisor.reason:
         yield styled(f"  {hypervisor.reason}", Tone.MUTED)

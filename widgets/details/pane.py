@@ -146,7 +146,7 @@ def vm_lines(
         yield from _migration(cluster, vm, migration, forecast, copy_chart)
     elif vm.state in (VMState.BLOCKED, VMState.FAILED) and not is_guarded_after_migration(vm):
         yield Content("")
-        yield keyed("a", "recover it: its guest is not restarted")
+        yield keyed("a", "recover it without restarting the guest")
     # A low window shows only the first lines, so problems come before facts.
     in_use = migration is not None or vm.id in still_moved(cluster)
     if not in_use:
@@ -167,10 +167,10 @@ def vm_lines(
     rates = traffic or Traffic()
     yield field("disk r/w", _rates(rates.read_bytes_per_s, rates.written_bytes_per_s))
     yield field("net in/out", _rates(rates.received_bytes_per_s, rates.sent_bytes_per_s))
-    yield field("uptime", _running_since(vm, cluster.taken_at) or "not known")
+    yield field("uptime", _running_since(vm, cluster.taken_at) or "unknown")
     yield field("group", vm.group or "none")
     yield field("agent", vm.agent)
-    yield field("managed", "yes" if vm.managed else "no: Pacemaker does not manage it")
+    yield field("managed", "yes" if vm.managed else "no, Pacemaker does not manage it")
     if vm.maintenance:
         yield field("", "in maintenance mode")
     if vm.target_role:
@@ -244,7 +244,7 @@ def _migration(
     yield field("dirty rate", rate_text(migration.dirty_rate_bytes_per_s))
     yield field("pass", migration.iteration)
     if migration.pass_bytes:
-        yield field("each left", " → ".join(map(bytes_text, migration.pass_bytes)))
+        yield field("after passes", " → ".join(map(bytes_text, migration.pass_bytes)))
     if migration.throttle_percent:
         yield field("throttled", f"{migration.throttle_percent} % of its CPU time")
     yield field("downtime", _downtime(migration))
@@ -273,12 +273,12 @@ def _forecast(
         if bad and suggest_speed(vm, migration) is not None:
             yield keyed("D", "raise its speed limit")
         if barred is not None and not guarded:
-            why = f"it can be neither guarded nor aborted: {barred.option}"
+            why = f"the migration cannot be guarded or aborted: {barred.option}"
             yield styled(why, Tone.WARN)
             return
         if not guarded and vm.migrate_to_on_fail != "block":
-            yield keyed("D", "guard it: no restart at the timeout")
-        yield keyed("a", "abort it: the guest stays where it is")
+            yield keyed("D", "guard it, so that a timeout cannot restart it")
+        yield keyed("a", "abort the migration; the guest stays where it is")
 
 
 def _downtime(migration: Migration) -> str | None:
@@ -338,7 +338,7 @@ _NOT_RUNNING = 7
 
 def _operation(operation: Operation, now: float) -> Content:
     if operation.pending:
-        end = styled("… runs", Tone.BUSY)
+        end = styled("… running", Tone.BUSY)
     elif operation.succeeded:
         end = styled("✔", Tone.OK)
     elif operation.task == "monitor" and operation.rc == _NOT_RUNNING:

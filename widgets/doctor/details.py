@@ -42,12 +42,12 @@ def _waiting(waiting: PendingFix) -> Iterator[Content]:
     yield Content.assemble(marked(WAITS), title)
     when = time.strftime("%Y-%m-%d %H:%M", time.localtime(waiting.at))
     yield styled(f"confirmed: {when}", Tone.MUTED)
-    yield styled("It is applied when the VM stops. vmferry must be running then.")
+    yield styled("The fix is applied when the VM stops, if vmferry is running then.")
     yield from heading("What will be sent")
     for command in waiting.commands:
         yield styled(f"$ {command}", Tone.ACCENT)
     yield Content("")
-    yield keyed("Del", "cancel it")
+    yield keyed("delete", "cancel it")
 
 
 def _finding(entry: Entry, report: Report, found: Examination) -> Iterator[Content]:
@@ -88,7 +88,7 @@ def _seen_lines(findings: Sequence[Finding], *, with_check: bool) -> Iterator[Co
     ]
     yield from islice(lines, MOST_SEEN)
     if len(lines) > MOST_SEEN:
-        more = f"and {len(lines) - MOST_SEEN} more: {own_key('v')} shows them for one VM"
+        more = f"and {len(lines) - MOST_SEEN} more; press {own_key('v')} to see them for one VM"
         yield styled(more, Tone.MUTED)
 
 
@@ -107,10 +107,10 @@ def _fixes(entry: Entry, report: Report, waits: frozenset[str]) -> Iterator[Cont
             mark = Content.styled(f"{own_key('f')} ", "bold $primary")
         yield Content.assemble(mark, styled(str(line), Tone.TEXT if own is None else Tone.ACCENT))
     if left_out:
-        more = f"  and {left_out} more like these: Enter opens the list"
+        more = f"  and {left_out} more like these; press Enter for the list"
         yield styled(more, Tone.MUTED)
     left = set(entry.commands(report)) - waits
     if left:
         yield Content("")
         every = " for all of them" if entry.folded is not None else ""
-        yield keyed("f", f"vmferry can do this{every}; it first shows what would happen")
+        yield keyed("f", f"vmferry can do this{every}; it shows a preview first")

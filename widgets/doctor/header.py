@@ -91,7 +91,7 @@ class DoctorHead(Widget):
             at = f"examined {moment_text(found.at, self._clock())}, {self._age(found.at)} ago"
             yield styled(at, Tone.MUTED)
         elif not found.failed:
-            yield styled(f"not examined yet: press {own_key('r')}", Tone.MUTED)
+            yield styled(f"not examined yet; press {own_key('r')}", Tone.MUTED)
 
     def _more(self) -> Iterator[Content]:
         found = self.found
@@ -99,7 +99,7 @@ class DoctorHead(Widget):
             yield styled(f"✖ not examined: {found.failed}", Tone.BAD)
         if found.stale_since is not None and found.running_since is None:
             since = moment_text(found.stale_since, self._clock())
-            text = f"⚠ the configuration changed at {since}: press {own_key('r')} to examine again"
+            text = f"⚠ the configuration changed at {since}; press {own_key('r')} to examine again"
             yield styled(text, Tone.WARN)
         if found.before is not None and (found.new or found.gone):
             counts = {"new": len(found.new), "resolved": found.gone}

@@ -57,9 +57,9 @@ class DoctorView(Vertical):
 
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("f", "fix", "Fix", id="doctor.fix",
-                tooltip="Apply the fix; vmferry shows it first"),
+                tooltip="Apply the fix (shows a preview first)"),
         Binding("v", "checklist", "Checklist", id="doctor.checklist",
-                tooltip="The checklist of one VM, or all findings"),
+                tooltip="Switch between one VM's checklist and all findings"),
         Binding("enter", "open", "Open", show=False, id="doctor.open",
                 tooltip="Open or close a group; for a VM's finding, open its checklist"),
         Binding("r", "examine", "Refresh", show=False, id="doctor.examine",
@@ -223,7 +223,9 @@ class DoctorView(Vertical):
         if entry is None or report is None or entry.waiting is not None:
             self.post_message(self.Useless("select a finding first"))
         elif entry.state not in TROUBLE:
-            self.post_message(self.Useless(f"nothing to fix: it is {entry.state.value}"))
+            self.post_message(
+                self.Useless(f"there is nothing to fix, because the result is {entry.state.value}")
+            )
         elif not entry.fixable(report):
             lines = [str(line) for line in fix_lines(report, entry.findings)]
             said = (
@@ -250,9 +252,9 @@ class DoctorView(Vertical):
             self.post_message(self.CallOffWanted(entry.waiting))
 
 
-_NOT_OURS = "vmferry does not apply this fix. Do it yourself; {} copies it:"
+_NOT_OURS = "vmferry does not apply this fix. Apply it yourself (press {} to copy it):"
 """The commands follow: the notice covers them."""
-_NO_FIX = "no command fixes this"
+_NO_FIX = "there is no command that fixes this"
 
 
 def _choose_first(shown: Sequence[Entry], vm: str | None) -> Entry | None:

@@ -37,9 +37,9 @@ class Listing(PaintedList):
         Binding("up,k", "step(-1)", "Up", show=False, id="list.up", tooltip="The line above"),
         Binding("down,j", "step(1)", "Down", show=False, id="list.down", tooltip="The line below"),
         Binding("pageup", "page(-1)", "Page up", show=False, id="list.page_up",
-                tooltip="A screenful up"),
+                tooltip="One page up"),
         Binding("pagedown", "page(1)", "Page down", show=False, id="list.page_down",
-                tooltip="A screenful down"),
+                tooltip="One page down"),
         Binding("home", "end(0)", "First", show=False, id="list.first", tooltip="The first line"),
         Binding("end", "end(-1)", "Last", show=False, id="list.last", tooltip="The last line"),
         Binding("R", "reverse", "Reverse", show=False, id="list.reverse",
@@ -47,19 +47,19 @@ class Listing(PaintedList):
         Binding("y", "copy", "Copy", show=False, id="list.copy",
                 tooltip="Copy the row, through the terminal (OSC 52)"),
         Binding("exclamation_mark", "only('UNHEALTHY')", "Unhealthy", key_display="!",
-                id="list.sick", tooltip="Only problems"),
+                id="list.sick", tooltip="Show only problems"),
         Binding("tilde", "only('MIGRATING')", "Migrating", key_display="~", show=False,
-                id="list.migrating", tooltip="Only migrations"),
+                id="list.migrating", tooltip="Show only migrations"),
         Binding("asterisk", "only('MARKED')", "Marked", key_display="*", show=False,
-                id="list.marked", tooltip="Only marked VMs"),
+                id="list.marked", tooltip="Show only marked VMs"),
         Binding("x,shift+space", "mark", "Mark", id="list.mark",
-                tooltip="Mark the VM: marked VMs move, stop or start together"),
+                tooltip="Mark the VM; marked VMs move, stop or start together"),
         Binding("ctrl+a", "mark_all", "Mark all", show=False, id="list.mark_all",
                 tooltip="Mark all VMs that the filter shows, or unmark them"),
         Binding("m,space", "pick_up", "Move", id="list.pick_up",
-                tooltip="Move it to another node"),
+                tooltip="Move the VM to another node"),
         Binding("enter", "open", "Details", id="list.details",
-                tooltip="Open or close its details"),
+                tooltip="Open or close the details"),
         Binding("s", "sort", "Sort", id="list.sort", tooltip="Sort by the next column"),
     ]  # fmt: skip
 
@@ -197,12 +197,12 @@ class Listing(PaintedList):
         """What to read where no line is left."""
         only, text = self.order.only, self.order.text
         if text.strip():
-            return f"Nothing matches “{escape_control(text)}”. Esc shows all."
+            return f"Nothing matches “{escape_control(text)}”. Press Esc to show all."
         if only is QuickFilter.ALL:
             return "There are no nodes." if self.order.nodes else "There are no VMs."
         if only is QuickFilter.UNHEALTHY and (worst := self._judged.health.worst) is not None:
             return f"None in this list, but {escape_control(worst.text)}"
-        return f"Nothing is {only.value}. {only.key} or Esc shows all."
+        return f"Nothing is {only.value}. Press {only.key} or Esc to show all."
 
     def _content(self, y: int) -> _Content:
         """Everything that decides the text of a line."""

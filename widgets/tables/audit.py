@@ -17,7 +17,7 @@ class LossTable(KeyedTable):
     """A row for each loss, then one for each VM that it concerns; the worst first."""
 
     def __init__(self) -> None:
-        super().__init__("if lost", " ", "VM", "runs on", "what would happen", lines=5)
+        super().__init__("if it fails", " ", "VM", "runs on", "what would happen", lines=5)
         self._subjects: dict[str, tuple[str | None, str]] = {}
 
     def show_audit(
@@ -41,7 +41,7 @@ class LossTable(KeyedTable):
         for caveat in audit.caveats if audit is not None else ():
             rows[caveat] = _row("", Tone.WARN, what=caveat)
         for doubt in audit.doubts if audit is not None else filter(None, [failure]):
-            rows[doubt] = _row("", Tone.WARN, what="not known", why=doubt)
+            rows[doubt] = _row("", Tone.WARN, what="unknown", why=doubt)
         self.show(rows or {"": _row("", Tone.MUTED, what="not simulated yet")})
 
     @property

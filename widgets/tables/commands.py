@@ -28,7 +28,7 @@ class CommandList(KeyedTable):
 
     def show_commands(self, commands: Sequence[SentCommand], now: float) -> None:
         """Draw these, oldest first."""
-        hint = Cell(f"Nothing was changed. {own_key('d')} shows reads.", Tone.MUTED)
+        hint = Cell(f"Nothing was changed. Press {own_key('d')} to show reads.", Tone.MUTED)
         nothing = (*[Cell("")] * 5, hint)
         self.show({str(sent.number): _row(sent, now) for sent in commands} or {"": nothing})
 
@@ -46,7 +46,7 @@ def _row(sent: SentCommand, now: float) -> Row:
 
 def exit_cell(sent: SentCommand) -> Cell:
     if sent.duration_s is None:
-        return Cell("… runs", Tone.MUTED)
+        return Cell("… running", Tone.MUTED)
     if sent.exit_status is None:
         return Cell("✖ lost", Tone.BAD)
     if sent.exit_status:
@@ -54,9 +54,9 @@ def exit_cell(sent: SentCommand) -> Cell:
     return Cell("✔ 0", Tone.OK)
 
 
-RUNS = "It is still running. Its output is shown when it has ended."
-LOST = "Its connection was lost: its output is not known."
-NOT_KEPT = "Its input and output are not kept."
+RUNS = "The command is still running. Its output will be shown when it has finished."
+LOST = "The connection was lost, so the command's output is unknown."
+NOT_KEPT = "The input and output of this command are not kept."
 
 
 def whole(sent: SentCommand, now: float) -> Content:
@@ -85,7 +85,7 @@ def _lines(sent: SentCommand, now: float) -> Iterator[Content]:
 def _part(title: str, kept: Excerpt | None) -> Iterator[Content]:
     yield from heading(title)
     if kept is None or not kept.chars:
-        yield styled("not known" if kept is None else "nothing", Tone.MUTED)
+        yield styled("unknown" if kept is None else "nothing", Tone.MUTED)
         return
     for line in kept.text.rstrip("\n").split("\n"):
         yield Content(escape_control(line.expandtabs()))

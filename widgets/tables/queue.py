@@ -19,7 +19,7 @@ MARKS = {
     ItemState.FAILED: Mark("✖", "failed", Tone.BAD),
     ItemState.SKIPPED: Mark("⊘", "left out", Tone.WARN),
 }
-NOTHING = "No queue: mark VMs with {mark} and drop them together, or press {evacuate} on a node."
+NOTHING = "The queue is empty. Mark VMs with {mark} and move them, or press {evacuate} on a node."
 
 
 class QueueTable(KeyedTable):
@@ -66,7 +66,7 @@ def summary(state: QueueState | None) -> Content:
     elif state.paused:
         how = styled("‖ paused", Tone.WARN)
     elif state.eta_s:
-        how = styled(f"about {duration_text(state.eta_s)} to go", Tone.BUSY)
+        how = styled(f"about {duration_text(state.eta_s)} left", Tone.BUSY)
     else:
         how = styled("➜ running", Tone.BUSY)
     return Content("  ").join([styled("Queue"), how, styled(counts)])

@@ -91,7 +91,7 @@ def _heading(text: str, state: str = "") -> Row:
 
 
 def _fencing_word(cluster: Cluster) -> str:
-    return {True: "on", False: "OFF", None: "not known"}[cluster.fencing_enabled]
+    return {True: "on", False: "OFF", None: "unknown"}[cluster.fencing_enabled]
 
 
 def _name(text: str, depth: int, tone: Tone = Tone.TEXT) -> Cell:

@@ -121,7 +121,7 @@ async def test_a_copy_is_aborted_another_guarded_and_a_leftover_cleared(
         await operator.sees(r"● app1 .*⚑")
         await operator.select("app1")
         await operator.press("c")
-        await operator.confirm("cli-ban-app1-on-alpha", "nothing stops, and nothing moves")
+        await operator.confirm("cli-ban-app1-on-alpha", "nothing will be stopped or moved")
         await operator.sees("app1 has no ban or preference")
 
         await operator.press("4")
@@ -129,7 +129,7 @@ async def test_a_copy_is_aborted_another_guarded_and_a_leftover_cleared(
         await operator.press("slash", *"web", "enter")
         await operator.sees("migrate_to of web1 failed on alpha")
         log = operator.app.screen.controller.session_events.log
-        text = "the move was called off: web2 is running on alpha"
+        text = "the move was cancelled: web2 is running on alpha"
         await until(
             lambda: any(text in e.text and e.severity is Severity.NEUTRAL for e in log.events), text
         )
@@ -172,7 +172,7 @@ async def test_two_go_side_by_side_a_node_is_emptied_and_its_vms_come_home(
 
         await operator.select("charlie")
         await operator.press("b")
-        await operator.confirm("End the standby of charlie", "Pacemaker will start")
+        await operator.confirm("Take charlie out of standby", "Pacemaker will start")
         await operator.sees("b Move VMs back")
         await operator.press("b")
         with hurried(lab):

@@ -45,7 +45,7 @@ async def test_a_colleagues_migration_is_aborted_and_its_guest_not_restarted(
         await operator.press("a")
         await operator.until_sees("The guest keeps running on")
         await open_details(operator)
-        await operator.until_sees("in one write: put web1 into maintenance mode")
+        await operator.until_sees("in a single update: put web1 into maintenance mode")
         assert not writes(operator)
         await confirm(operator)
         await operator.until(lambda: arrived(operator, "web1", str(home)), "back at rest")
@@ -121,12 +121,12 @@ async def test_where_neither_guard_nor_abort_is_possible_the_way_that_is_left_is
 ) -> None:
     backend = SimulatedBackend(3, 12, 1, 0, "no-probes")
     async with at_the_app(backend, journal) as operator:
-        await operator.until_sees("neither guarded")
+        await operator.until_sees("cannot be guarded")
         await operator.press("a")
         await operator.until_sees("allow more downtime, so")
         await operator.press("escape")
         await operator.press("D")
-        await operator.until_sees("during switch-over")
+        await operator.until_sees("at the switch-over")
         assert not writes(operator)
 
 
@@ -140,7 +140,7 @@ async def test_a_failed_blocked_vm_is_recovered_with_the_same_key(journal: Journ
         await operator.press("a")
         await operator.until_sees(f"Recover {vm.id}")
         await open_details(operator)
-        await operator.until_sees(f"in one write: put {vm.id} into maintenance mode")
+        await operator.until_sees(f"in a single update: put {vm.id} into maintenance mode")
         await confirm(operator)
         await operator.until(
             lambda: (
@@ -241,12 +241,12 @@ async def test_one_dialog_offers_to_finish_to_abort_or_to_keep_copying(
         await operator.until_sees("REBOOT in")
         operator.board.select("web1")
         await operator.press("D")
-        await operator.until_sees("Finish with a pause of")
+        await operator.until_sees("Finish with")
         dialog = operator.app.screen
         label = str(dialog.query_one("#confirm", Button).label)
         seconds = float(label.removeprefix("Allow ").removesuffix(" s"))
         assert seconds > 1
-        await operator.until_sees(f"the guest does not respond for {seconds:g} s")
+        await operator.until_sees(f"the guest will not respond for {seconds:g} s")
         await operator.until_sees("connections")
         before = boots(operator)
         for key, choice in (("down", "Abort"), ("down", "Keep copying"), ("up", "Abort")):
@@ -273,7 +273,7 @@ async def test_speed_says_what_is_known_and_what_is_not(
         await operator.until_sees("no speed limit is set")
         for known in ("current speed", "the guest dirties", "no limit is configured"):
             await operator.until_sees(known)
-        await operator.until_sees("not known: whether libvirt")
+        await operator.until_sees("unknown: whether libvirt")
         assert not operator.app.screen.query_one("#confirm").display
 
 
@@ -307,7 +307,7 @@ async def test_the_plan_sets_on_fail_block_in_the_same_confirmation(
         await operator.until_sees("protected by on-fail=block")
         assert not operator.sees("if the migration of web1 fails or takes longer")
         await confirm(operator)
-        await operator.until_sees("the move went wrong")
+        await operator.until_sees("went wrong")
         assert vm_of(operator, "web1").blocks_on_failure
         assert boots(operator) == before
         assert 'on-fail="block"' in writes(operator)[0]
@@ -340,7 +340,9 @@ async def test_who_asks_why_a_guest_will_be_rebooted_can_prevent_it_there(
         operator.board.select(migration.vm)
         await operator.press("w")
         await operator.until_sees(f"{migration.vm} is migrating")
-        await operator.until_sees(f"REBOOT of {migration.vm} in")  # though it was opened before
+        await operator.until_sees(
+            f"{migration.vm} will be REBOOTED in"
+        )  # though it was opened before
         await operator.press(key)
         await operator.until_sees(f"{asked} migration of {migration.vm}")
 

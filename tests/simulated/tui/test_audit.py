@@ -22,30 +22,30 @@ async def test_the_mark_turns_with_what_a_colleague_does_and_the_view_says_why(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     async with at_the_app(backend, journal, size=(160, 40)) as operator:
-        await operator.until_sees("✔ can lose any node")
+        await operator.until_sees("✔ N+1 OK")
         for node in ("alpha", "charlie"):
             ban = ("crm_resource", "--ban", "--resource", "web2", "--node", node)
             backend.world.execute(ban, user="carl")
-        await operator.until_sees("⚠ cannot lose bravo")
+        await operator.until_sees("⚠ cannot afford to lose bravo")
         await operator.open("audit")
         await operator.until_sees("would not come back")
         assert operator.sees("banned from alpha and charlie by carl")
         backend.world.execute(("crm_resource", "--clear", "--resource", "web2"))
-        await operator.until_sees("✔ can lose any node")
+        await operator.until_sees("✔ N+1 OK")
 
 
 async def test_a_node_without_libvirt_is_not_relied_on(journal: Journal) -> None:
     backend = SimulatedBackend(5, 15, 1, 0, "calm")  # these keep quorum without two nodes
     async with at_the_app(backend, journal, size=(160, 40)) as operator:
-        await operator.until_sees("✔ can lose any node")
+        await operator.until_sees("✔ N+1 OK")
         backend.world.stop_libvirt("charlie")
-        await operator.until_sees("⚠ can lose any node, but VMs cannot start on charlie")
+        await operator.until_sees("⚠ failover at risk: libvirt is down on charlie")
         await operator.open("audit")
         await operator.until_sees("would start only after failing on charlie")
         await operator.pilot.resize_terminal(80, 24)
         await operator.until_sees("at risk")
         backend.world.start_libvirt("charlie")
-        await operator.until_sees("✔ can lose any node")
+        await operator.until_sees("✔ N+1 OK")
 
 
 async def test_the_scheduler_is_asked_again_only_after_a_change(
@@ -55,7 +55,7 @@ async def test_the_scheduler_is_asked_again_only_after_a_change(
         return sum("--node-fail" in sent.command for sent in backend.commands.sent)
 
     async with at_the_app(backend, journal, size=(160, 40)) as operator:
-        await operator.until_sees("✔ can lose any node")
+        await operator.until_sees("✔ N+1 OK")
         for _ in range(20):
             await backend.advance(5)
         assert simulated() == 1
@@ -73,7 +73,7 @@ async def test_no_verdict_outlives_a_lost_node(
         return await audit(backend, cluster)
 
     async with at_the_app(backend, journal, size=(160, 40)) as operator:
-        await operator.until_sees("✔ can lose any node")
+        await operator.until_sees("✔ N+1 OK")
         monkeypatch.setattr(run, "ask_scheduler", slow)
         backend.world.kill("charlie")
         await backend.refresh()
@@ -81,9 +81,9 @@ async def test_no_verdict_outlives_a_lost_node(
         await operator.until(asked.is_set, "asked again")
         assert operator.controller.audits.audit is None
         await operator.until_sees("checking failover")
-        assert not operator.sees("can lose any node")
+        assert not operator.sees("N+1 OK")
         answer.set()
-        await operator.until_sees("cannot lose a node: without")
+        await operator.until_sees("no failover: without")
 
 
 async def test_the_mark_follows_memory_fencing_and_acts_during_a_migration(
@@ -97,21 +97,21 @@ async def test_the_mark_follows_memory_fencing_and_acts_during_a_migration(
             await backend.refresh()
             await until(lambda: operator.sees(text), text)
 
-        await operator.until_sees("✔ can lose any node")
+        await operator.until_sees("✔ N+1 OK")
         world.state.hosts["bravo"].memory_bytes //= 64
         await turns("would not fit")
         await turns("bravo is almost out of memory")
         world.state.hosts["bravo"].memory_bytes *= 64
-        await turns("✔ can lose any node")
+        await turns("✔ N+1 OK")
         world.state.fencing.append(Fencing("charlie", "reboot", "failed"))
-        await turns("cannot lose charlie")
+        await turns("cannot afford to lose charlie")
         world.state.fencing.clear()
         world.execute(("crm_resource", "--move", "--resource", "web1", "--node", "charlie"))
         await backend.advance(2)
-        await turns("✔ can lose any node")
+        await turns("✔ N+1 OK")
         for node in ("alpha", "charlie"):
             world.execute(("crm_resource", "--ban", "--resource", "web2", "--node", node))
-        await turns("cannot lose bravo")
+        await turns("cannot afford to lose bravo")
         assert "web2" in operator.lines()[0]
         assert backend.cluster.migrations
 
@@ -129,7 +129,7 @@ async def test_an_audit_that_fails_is_shown_and_tried_again(
         await operator.open("audit")
         await operator.until_sees("crm_simulate gave no answer")
         monkeypatch.delattr(backend, "simulate_losses")
-        await operator.until_sees("✔ can lose any node")
+        await operator.until_sees("✔ N+1 OK")
 
 
 def test_many_audits_in_a_row_need_no_pause_but_endless_ones_keep_to_their_share() -> None:
@@ -148,6 +148,8 @@ async def test_the_dialog_of_a_move_says_that_it_mends_it(
     for node in ("alpha", "charlie"):
         backend.world.execute(("crm_resource", "--ban", "--resource", "web2", "--node", node))
     async with at_the_app(backend, journal, size=(160, 40)) as operator:
-        await operator.until_sees("⚠ cannot lose bravo")
+        await operator.until_sees("⚠ cannot afford to lose bravo")
         await operator.drag("web2", "alpha")
-        await operator.until_sees("afterwards the cluster can lose any node again")
+        await operator.until_sees(
+            "afterwards the cluster can again survive the failure of any one node"
+        )

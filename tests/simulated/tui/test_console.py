@@ -50,13 +50,13 @@ async def test_keys_go_to_the_guest_only_after_t_and_until_ctrl_g(
         await operator.type("hal")
         assert "hal" not in console._terminal.text()
         await operator.press("t")
-        await operator.until_sees("Ctrl+G to stop")
+        await operator.until_sees("Ctrl-G to stop")
         await operator.type("quit t")
         await operator.press("ctrl+c", "ctrl+q", "escape")
         await operator.until(lambda: "quit t" in console._terminal.text(), "the guest got it")
         assert operator.app.screen is console
         await operator.press("ctrl+g")
-        await operator.until_sees("Esc closes")
+        await operator.until_sees("Esc: close")
         await operator.press("q")
         await operator.until(lambda: operator.app.screen is operator.main, "closed")
 
@@ -65,9 +65,9 @@ async def test_read_only_cannot_type(journal: Journal) -> None:
     backend = SimulatedBackend(3, 12, speed=0, scenario="calm", read_only=True)
     async with at_the_app(backend, journal) as operator:
         await open_console(operator, "web1")
-        assert not operator.sees("t types")
+        assert not operator.sees("t: type")
         await operator.press("t")
-        await operator.until_sees("read-only: nothing can be typed")
+        await operator.until_sees("read-only mode, so you cannot type")
         assert not operator.sees("TYPING")
 
 

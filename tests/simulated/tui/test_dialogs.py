@@ -76,7 +76,7 @@ async def test_escape_first_closes_an_error_that_covers_cards(
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
         await operator.press("slash", *"web", "enter")
         operator.controller.runner.ui.show_error("web1: not moved", Content("it failed"))
-        await operator.until_sees("web1: not moved · Esc closes")
+        await operator.until_sees("web1: not moved · Esc: close")
         await operator.press("escape")
         await operator.until(lambda: not operator.sees("it failed"), "closed")
         assert operator.sees("/ web")
@@ -101,12 +101,12 @@ async def test_all_buttons_fit_at_eighty_columns(
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
         await operator.press("e")
         await operator.until_sees("Evacuate alpha")
-        await operator.until_sees("^d Details")
+        await operator.until_sees("Ctrl-D Details")
         await operator.until_sees("Move the others")
         await operator.until_sees("Cancel")
         await operator.type("REB")
         await operator.until_sees("Evacuate and stop guests")
-        await operator.until_sees("^d Details")
+        await operator.until_sees("Ctrl-D Details")
         await operator.until_sees("Cancel")
 
 
@@ -123,13 +123,13 @@ async def test_a_switch_is_turned_by_its_key_or_a_click_also_while_a_word_is_typ
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
         dialog = ConfirmDialog("Reboot", make, lambda: None)
         await operator.app.push_screen(dialog)
-        await operator.until_sees("[ ] ^t pause")
+        await operator.until_sees("[ ] Ctrl-T pause")
         await operator.press("a", "t")
         assert states == [False], "letters are part of the word"
         await operator.press("ctrl+t")
-        await operator.until_sees("[x] ^t pause")
+        await operator.until_sees("[x] Ctrl-T pause")
         await operator.pilot.click(offset=operator.at("pause"))
-        await operator.until_sees("[ ] ^t pause")
+        await operator.until_sees("[ ] Ctrl-T pause")
 
 
 async def test_an_enter_before_the_plan_is_answered_and_confirms_nothing(
@@ -142,7 +142,7 @@ async def test_an_enter_before_the_plan_is_answered_and_confirms_nothing(
         await operator.press("e")
         await operator.until_sees("Asking the cluster's scheduler")
         await operator.press("enter")
-        assert operator.sees("Enter was pressed before the plan was shown")
+        assert operator.sees("You pressed Enter before the plan was shown")
         answers.set()
         await operator.until_sees("VMs on alpha")
         assert not writes(operator)

@@ -115,7 +115,7 @@ async def test_an_event_leads_to_its_vm_and_what_happened_around_it(journal: Jou
         row = next(key for key in table.rows if "web1 is migrating" in str(table.get_row(key)))
         table.select(str(row.value))
         await operator.press("enter")
-        await operator.until_sees("What happened then")
+        await operator.until_sees("What happened at that time")
         assert operator.sees("constraint cli-prefer-web1 was set")
         await operator.press("escape")
         await operator.until(lambda: operator.main.selection.vm == "web1", "its VM")

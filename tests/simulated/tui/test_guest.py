@@ -30,4 +30,4 @@ async def test_read_only_opens_no_shell(journal):
     async with at_the_app(backend, journal) as operator:
         operator.board.select("web1")
         await operator.press("$")
-        await operator.until_sees("it opens no shell")
+        await operator.until_sees("cannot open a shell")

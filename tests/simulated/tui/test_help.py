@@ -36,7 +36,7 @@ async def test_typing_searches_and_escape_first_ends_the_search(
         await open_help(operator)
         await operator.type("quit")
         await operator.until_sees("/ quit")
-        assert not operator.sees("A screenful up")
+        assert not operator.sees("One page up")
         await operator.press("backspace", "escape")
         await operator.pilot.pause()
         assert not operator.sees("/ qui")

@@ -126,7 +126,7 @@ async def test_a_second_evacuation_does_not_count_the_moves_of_the_first(journal
         await operator.until_sees("alpha is NOT empty")
         assert operator.backend.cluster.vm("vpn").constraints
         await operator.press("e")
-        await operator.until_sees("to accept the stop of")
+        await operator.until_sees("to shut down")
         await operator.press(*"REBOOT", "enter")
         await operator.until_sees("in standby and empty")
         assert (
@@ -192,8 +192,8 @@ async def test_the_header_keeps_the_countdown_beside_a_filter_and_leads_to_it(jo
     async with small("stubborn", journal) as operator:
         await operator.until_sees("REBOOT in")
         await operator.press("slash", *"gitlab", "enter")
-        assert re.search(r"REBOOT of web1 in 0:\d\d", operator.lines()[0])
-        await operator.pilot.click(offset=operator.at("REBOOT of"))
+        assert re.search(r"web1 will be REBOOTED in 0:\d\d", operator.lines()[0])
+        await operator.pilot.click(offset=operator.at("will be REBOOTED"))
         await operator.until(lambda: operator.main.selection.vm == "web1", "there", step_s=0)
 
 
@@ -201,7 +201,7 @@ async def test_the_audit_begins_with_a_line_for_each_node_the_worst_first(journa
     async with small("night", journal) as operator:
         await operator.open("audit")
         await operator.until_sees("would stay down: web1")
-        _, y = operator.at("if lost")
+        _, y = operator.at("if it fails")
         nodes = [line.split()[0] for line in operator.lines()[y + 1 : y + 5]]
         assert nodes == ["bravo", "alpha", "charlie", "delta"]
 
@@ -295,7 +295,7 @@ async def test_a_move_is_aborted_right_after_it_was_confirmed_and_a_queued_one_r
 async def test_why_tells_of_a_move_and_not_of_the_removal_of_its_constraint(journal):
     async with small("calm", journal) as operator:
         await move(operator, "web1")
-        await operator.until_sees("web1 is on bravo")
+        await operator.until_sees("web1 is now running on bravo")
         await operator.press("w")
         await operator.until_sees("What happened")
         _, y = operator.at("What happened")
@@ -359,7 +359,7 @@ async def test_an_evacuation_says_that_a_restart_would_fail_without_libvirt(jour
         operator.board.select("legacy-erp")
         await operator.press("e")
         await operator.until_sees("Move the others", step_s=0)
-        await operator.until_sees("a standby is refused: libvirt is down on delta", step_s=0)
+        await operator.until_sees("standby was refused: libvirt is down on delta", step_s=0)
 
 
 async def test_keys_lead_from_one_incident_of_the_night_to_the_next(journal):

@@ -102,7 +102,9 @@ async def test_a_vm_that_is_down_comes_before_the_node_that_took_it_down(journal
 async def test_the_header_has_one_whole_message_and_n_covers_nothing(journal):
     async with at_the_app(SimulatedBackend(4, 9, 1, 0, "night"), journal) as operator:
         await operator.until_sees("History(")
-        await operator.until_sees("it is banned from alpha, charlie, delta  ⚠ cannot lose bravo")
+        await operator.until_sees(
+            "it is banned from alpha, charlie, delta  ⚠ cannot afford to lose bravo"
+        )
         await operator.press("n")
         assert operator.lines()[-2].startswith(" Problem 1 of 1  web1 can run only on bravo")
         assert not operator.app._notifications
@@ -137,7 +139,7 @@ async def test_a_rolling_reboot_says_what_it_waits_for_and_is_no_crash_until_it_
         await confirm(operator)
         await operator.until_sees("◔ Rolling reboot  0 of 3 done")
         await operator.until_sees("charlie  rebooting for ", step_s=5)
-        assert operator.sees("giving up at 30:00") and operator.sees("◔ charlie")
+        assert operator.sees("timeout after 30:00") and operator.sees("◔ charlie")
         assert matches(operator, "· alpha +waiting") and matches(operator, "✔ bravo +rebooted")
         events = operator.controller.session_events
         assert not operator.sees("✖") and not events.unread

@@ -33,7 +33,7 @@ async def test_a_vm_dragged_with_the_mouse_arrives_and_leaves_no_constraint(
             "move web1 bravo",
             "clear web1",
         ]
-        await operator.until_sees("web1 is on bravo: ")
+        await operator.until_sees("web1 is now running on bravo: ")
 
 
 async def test_a_new_epoch_alone_needs_no_second_confirmation(backend, journal):
@@ -257,7 +257,7 @@ async def test_a_failed_move_says_how_the_vm_stands(
         await operator.drag("web1", "bravo")
         await operator.until_sees("d Details")
         await operator.press("enter")
-        await operator.until_sees("the move went wrong")
+        await operator.until_sees("went wrong")
         assert operator.sees("Migration failed. web1 is still running on alpha.")
         assert operator.app.screen is operator.main, "no dialog opens by itself"
 
@@ -399,7 +399,7 @@ async def test_a_card_that_rests_on_a_node_gets_the_forecast_of_its_plan(
         await operator.until_sees("╰ takes ")
         [figure] = re.findall(r"takes about (\d+) s", operator.screen_text())
         await operator.press("enter")
-        pattern = rf"web1 takes about {figure} s"
+        pattern = rf"web1 will take about {figure} s"
         await operator.until(lambda: bool(re.search(pattern, operator.screen_text())), "planned")
         assert not writes(operator)
 
@@ -413,7 +413,10 @@ async def test_a_move_shows_neither_its_constraint_as_a_leftover_nor_a_notice_ov
 
         def has_ended() -> bool:
             assert not operator.sees("⚑")
-            return operator.sees("✔ web1 is on bravo") and not operator.controller.runner.under_way
+            return (
+                operator.sees("✔ web1 is now running on bravo")
+                and not operator.controller.runner.under_way
+            )
 
         await operator.until(has_ended, "moved", step_s=0.5)
         assert not operator.app.query("Toast")

@@ -6,11 +6,11 @@ import pytest
 from textual.binding import Binding
 
 from backends.model.errors import BadConfiguration
-from backends.model.keys import DEFAULT_KEYS, use_keys
+from backends.model.keys import DEFAULT_KEYS, own_key, spell_key, use_keys
 from support.app_operator import at_the_app
 from support.paths import ROOT
 from tui.app import VmferryApp
-from widgets.base.keymap import CHANGEABLE
+from widgets.base.keymap import CHANGEABLE, bound_key
 
 
 @pytest.fixture(autouse=True)
@@ -19,10 +19,17 @@ def restore_defaults():
     use_keys({})
 
 
+def test_keys_are_shown_in_one_spelling_and_bound_by_their_ids():
+    keys = ("x", "+", "ctrl+x", "shift+tab", "enter", "escape", "f5")
+    assert " ".join(map(spell_key, keys)) == "x + Ctrl-X Shift-Tab Enter Esc F5"
+    use_keys({"evacuate": "ctrl+e"})
+    assert (own_key("e"), bound_key("e")) == ("Ctrl-E", "ctrl+e")
+
+
 async def test_footer_help_and_menu_show_the_key_that_works(backend, journal):
     async with at_the_app(backend, journal, keys={"console": "F5", "menu": ","}) as operator:
         operator.board.select("web1")
-        await operator.until_sees("f5 Console")
+        await operator.until_sees("F5 Console")
         await operator.press("V", "full_stop")
         assert operator.app.screen is operator.main
         await operator.press("question_mark")

@@ -27,7 +27,7 @@ async def evacuate_node_of(operator: Operator, vm: str) -> str:
 
 
 async def until_planned(operator: Operator, text: str) -> None:
-    await operator.until(lambda: operator.sees(text) and not operator.sees("Planning again"), text)
+    await operator.until(lambda: operator.sees(text) and not operator.sees("Updating plan"), text)
 
 
 async def click(operator: Operator, text: str) -> None:
@@ -80,8 +80,8 @@ async def test_a_single_move_offers_the_fix_and_shows_its_failure(backend, journ
     monkeypatch.setattr("tui.actions.plan_editor.run_proposal", fail)
     async with at_the_app(backend, journal, SMALL) as operator:
         operator.controller.move_action.dropped(("legacy-erp",), "bravo")
-        await operator.until_sees("^f Fix legacy-erp")
-        await click(operator, "^f Fix")
+        await operator.until_sees("Ctrl-F Fix legacy-erp")
+        await click(operator, "Ctrl-F Fix")
         await operator.until_sees("allow-migrate=true")
         await confirm(operator)
         await operator.until_sees("Close")
@@ -112,7 +112,7 @@ async def test_keys_leave_a_vm_out_of_an_evacuation_and_include_it_again(backend
         await evacuate_node_of(operator, "legacy-erp")
         await operator.press("down", "down", "ctrl+x")
         await until_planned(operator, "1 VM is left out")
-        assert operator.sees("not put into standby") and not operator.sees("REBOOT")
+        assert operator.sees("not be put into standby") and not operator.sees("REBOOT")
         await operator.press("x")
         await until_planned(operator, "REBOOT")
         assert not writes(operator)
@@ -149,7 +149,7 @@ async def test_enter_on_a_row_and_the_key_of_an_absent_option_change_nothing(bac
         await operator.press("b", "down", "right", "down")
         for _ in range(2):  # The row keeps Enter in the new plan.
             await operator.press("enter")
-            await operator.until_sees("As first proposed")
+            await operator.until_sees("As originally proposed")
             await operator.press("enter")
             await until_planned(operator, "Tab Done")
         assert not writes(operator) and not operator.sees("[x] b")

@@ -45,7 +45,7 @@ async def test_a_new_board_starts_the_cluster_that_another_has_powered_off(
 async def power_off(operator: Operator) -> None:
     await choose(operator, "shutdown_cluster")
     await operator.press("ctrl+n")
-    await operator.until_sees("[x] ^n also power off")
+    await operator.until_sees("[x] Ctrl-N also power off")
     await operator.type("SHUTDOWN")
     await confirm(operator)
 
@@ -64,7 +64,7 @@ async def test_failed_shutdown_says_to_keep_the_storage_on_and_can_be_repeated(j
         await operator.until_sees("Shut down the cluster: not done", step_s=1)
         await operator.until_sees("SHUTDOWN INCOMPLETE  keep the storage on")
         assert operator.sees("What to do")
-        assert operator.sees("wiki still runs on")
+        assert operator.sees("wiki is still running on")
         assert operator.sees("Start again")
         assert not operator.sees("was shut down")
 
@@ -84,13 +84,13 @@ async def test_waiting_start_can_be_stopped_and_goes_on_without_a_node_once_conf
         assert {tab.title: tab.badge for tab in operator.main.switcher.tabs()}["Health"] is None
         world.boot("alpha")
         world.boot("bravo")
-        await operator.until_sees("no answer from charlie", step_s=1)
+        await operator.until_sees("no response from charlie", step_s=1)
 
         async def start() -> None:
             await click(operator, "Start the cluster")
             await operator.until_sees("5 VMs start")
             await confirm(operator)
-            await operator.until_sees("gives up in", step_s=0.25)
+            await operator.until_sees("timeout in", step_s=0.25)
 
         await start()
         assert not operator.sees("Start the cluster")
@@ -99,7 +99,7 @@ async def test_waiting_start_can_be_stopped_and_goes_on_without_a_node_once_conf
         assert not operator.controller.runner.under_way
 
         await start()
-        await click(operator, "Go on without")
+        await click(operator, "Continue without")
         await operator.until_sees("will fence charlie")
         assert not any(host.online for host in world.state.hosts.values())
         await confirm(operator)

@@ -33,7 +33,7 @@ async def test_one_key_leads_to_what_is_worst_and_says_it(journal: Journal) -> N
 
 async def test_a_rebooted_guest_is_loud_until_it_is_seen(journal: Journal) -> None:
     async with at_the_app(troubled("stubborn"), journal) as operator:
-        await operator.until_sees("✖ REBOOT of web1 in 0:")
+        await operator.until_sees("✖ web1 will be REBOOTED in 0:")
         await operator.until_sees("↻ REBOOTED")
         assert operator.sees("• 1 unread event")
         await operator.until(lambda: "✖" not in operator.lines()[0], "over: no problem any more")
@@ -155,7 +155,7 @@ async def test_only_what_is_unhealthy_says_so_where_nothing_is(
 ) -> None:
     async with at_the_app(backend, journal) as operator:
         await operator.press("2", "exclamation_mark")
-        await operator.until_sees("Nothing is unhealthy. ! or Esc shows all.")
+        await operator.until_sees("Nothing is unhealthy. Press ! or Esc to show all.")
         assert operator.sees("! unhealthy only")
         await operator.press("escape")
         await operator.until_sees("legacy-erp")

@@ -220,10 +220,10 @@ async def test_a_node_is_emptied_taken_back_and_its_vms_come_home(
         await operator.until_sees("up to 2 at once")
         assert not writes(operator)
         await confirm(operator)
-        await operator.until_sees("being emptied")
+        await operator.until_sees("evacuating")
         await operator.until_sees("◷ → ")
         await operator.until_sees("charlie is in standby and empty", step_s=STRIDE_S)
-        await operator.until(lambda: not operator.sees("being emptied"), "emptied")
+        await operator.until(lambda: not operator.sees("evacuating"), "emptied")
         assert not left_behind(operator)
 
         operator.board.select(None, "charlie")
@@ -292,7 +292,7 @@ async def test_without_the_word_the_others_move_and_that_is_a_good_end(
         await operator.press("e")
         await operator.until_sees("Move the others")
         await operator.until_sees("1 VM stays")
-        await operator.until_sees("^f Fix legacy-erp")
+        await operator.until_sees("Ctrl-F Fix legacy-erp")
         await confirm(operator)
         await operator.until(lambda: has_arrived(backend), "the first arrival")
         await operator.until(lambda: operator.main.cluster is backend.cluster, "drawn", step_s=0)
@@ -322,7 +322,7 @@ async def test_vms_are_offered_the_way_home_after_a_failover(
     async with at_the_app(backend, journal) as operator:
         if is_watching:
             await fail_over()
-            await operator.until_sees("charlie is back. Press b to return 3 VMs")
+            await operator.until_sees("charlie is back. Press b to move 3 VMs back")
         await operator.until_sees("b Move VMs back")
         await operator.press("b")
         await operator.until_sees("Move VMs back to charlie")
@@ -340,7 +340,7 @@ async def test_take_back_says_why_it_cannot_and_evacuate_why_it_waits(
         colleague_moves(operator, "web1", "bravo")
         await operator.until(lambda: bool(backend.cluster.migrations), "migrating")
         await operator.press("e")
-        await operator.until_sees("once the running moves have ended")
+        await operator.until_sees("once the running moves have finished")
         await operator.until_sees("Move the others")
 
 
@@ -392,11 +392,11 @@ async def test_the_word_is_taken_wherever_the_focus_is_and_the_plan_is_that_of_t
         operator.board.select(None, vm_of(operator, "legacy-erp").node)
         await operator.press("e")
         await operator.until_sees("Move the others")
-        assert operator.sees("is not put into standby")
+        assert operator.sees("will not be put into standby")
         await operator.type("REBOOT")
         await operator.until_sees("Evacuate and stop guests")
         await operator.until_sees("legacy-erp has")
-        assert not operator.sees("is not put into standby")
+        assert not operator.sees("will not be put into standby")
         assert not writes(operator)
 
 
@@ -413,4 +413,4 @@ async def test_vms_can_move_back_after_the_standby_of_a_colleague(backend, journ
         )
         await operator.press("b")
         await confirm(operator)
-        await operator.until_sees("Press b to return")
+        await operator.until_sees("Press b to move")

@@ -35,7 +35,7 @@ async def test_maintenance_of_a_clone_has_the_same_plan_as_that_of_a_vm(
     async with at_the_app(backend, journal, size=(140, 60)) as operator:
         await select(operator, "shared-storage")
         await operator.press("H")
-        await operator.until_sees("nothing stops, and nothing moves")
+        await operator.until_sees("nothing will be stopped or moved")
         await operator.press("enter")
         await operator.until_sees("in maintenance mode")
         clone = backend.cluster.resource("shared-storage")
@@ -55,7 +55,7 @@ async def test_the_view_asks_no_node_for_anything(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     async with at_the_app(backend, journal, size=(140, 60)) as operator:
-        await operator.until_sees("can lose any node")
+        await operator.until_sees("N+1 OK")
         before = [sent.command for sent in backend.commands.sent]
         await select(operator, "mail")
         assert [sent.command for sent in backend.commands.sent] == before

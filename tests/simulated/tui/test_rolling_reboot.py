@@ -81,7 +81,7 @@ async def test_it_is_confirmed_once_and_goes_on_after_a_node_that_stayed_off(
     table = Table(backend, journal)
     action = RollingRebootAction(table.runner, table.queue, RebootService(table.runner))
     action.begin(Selection())
-    assert "is left out (mail cannot migrate live" in text(await table.proposal())
+    assert "is skipped (mail cannot migrate live" in text(await table.proposal())
     first = await table.proposal()
     assert text(first).startswith("Reboots 2 of 3 nodes") and first.typed is None
     switches = {each.key: each for each in first.switches}
@@ -116,7 +116,7 @@ def small_cluster() -> SimulatedBackend:
 
 async def begin_with_shutdown(operator: Operator) -> None:
     operator.main.action_start("rolling_reboot")
-    await operator.until_sees("or shut down meanwhile")
+    await operator.until_sees("or shut down temporarily")
     await operator.press("ctrl+w")
     await operator.until_sees("off until bravo is back")
     await operator.type("REBOOT")
@@ -131,7 +131,7 @@ async def test_it_is_stopped_after_the_node_that_reboots_and_continued(journal: 
         await operator.until_sees("rebooting for", step_s=3)
         assert operator.sees("mail is off") and operator.sees("z Stop after bravo")
         await operator.press("z")
-        await operator.until_sees("stops after bravo")
+        await operator.until_sees("will stop after bravo")
         await operator.until_sees("1 of 3 done  stopped before charlie", step_s=3)
         assert {name: host.boots for name, host in hosts.items()} == {
             "alpha": 1,
@@ -166,7 +166,7 @@ async def test_a_guest_that_a_failure_leaves_off_is_a_problem_and_giving_up_star
         await operator.press("escape", "q")
         await operator.until_sees("Stay and press Z")
         await operator.press("escape", "Z")
-        await operator.until_sees("give up, and leave")
+        await operator.until_sees("give up and leave")
         await operator.press("ctrl+g")
         await operator.until_sees("Pacemaker will start mail")
         await confirm(operator)
@@ -191,7 +191,7 @@ async def test_the_whole_plan_for_eight_nodes_fits_a_small_terminal(journal):
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
         operator.controller.reboot.update = "dnf -y upgrade"
         operator.main.action_start("rolling_reboot")
-        await operator.until_sees("6 of 8 nodes, without")
+        await operator.until_sees("6 of 8 nodes, skipping")
         await operator.press("ctrl+w")
         for part in ("off until", "`dnf -y upgrade` → `reboot`", "has 15 s", "Type REBOOT"):
             await operator.until_sees(part)
@@ -217,11 +217,11 @@ async def test_a_failed_update_shows_its_output_and_can_be_skipped(journal):
         await operator.until(lambda: not operator.sees("m Move"), "the keys of the node")
         assert not operator.sees("End standby")
         await operator.press("escape", "Z")
-        await operator.until_sees("has failed, and runs again")
+        await operator.until_sees("failed, and will run again")
         await operator.press("k")
-        await operator.until_sees("is SKIPPED")
+        await operator.until_sees("will be SKIPPED")
         await confirm(operator)
-        await operator.until_sees("paused: charlie is empty")
+        await operator.until_sees("paused: charlie is evacuated")
         assert (len(charlie.updates), charlie.boots) == (1, 1)
 
 

@@ -96,7 +96,7 @@ async def test_the_theme_of_the_configuration_is_used_and_a_wrong_one_told(
         ("timeline", "what"),
         ("doctor", "finding"),
         ("commands", "Nothing was changed"),
-        ("problems", "No problem was found"),
+        ("problems", "No problems found"),
         ("board", "web1"),
     ],
 )
@@ -202,10 +202,10 @@ async def test_what_is_stale_is_said_with_its_reason(
         await operator.until_sees("libvirt on bravo: unreachable since")
         backend.world.stop_pacemaker_answers("connection lost")
         await operator.until_sees("pacemaker: unreachable since")
-        assert operator.sees("✖ Pacemaker does not answer on any node")
+        assert operator.sees("✖ Pacemaker is not responding on any node")
         operator.board.select("web1")
         await operator.press("w")
-        await operator.until_sees("web1 ran on alpha when Pacemaker last answered")
+        await operator.until_sees("web1 was running on alpha when Pacemaker last responded")
         await operator.until_sees("libvirt on alpha reports that its guest is running")
 
 
@@ -228,7 +228,7 @@ async def test_every_theme_draws_every_view(
     async with at_the_app(backend, journal) as operator:
         while operator.app.theme != theme:
             await operator.press("T")
-            await operator.until_sees(f'To keep it: theme = "{operator.app.theme}"')
+            await operator.until_sees(f'To keep it, set theme = "{operator.app.theme}"')
         for key in "23451":
             await operator.press(key)
         await operator.until_sees("web1")

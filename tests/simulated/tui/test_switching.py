@@ -54,7 +54,7 @@ async def test_the_board_stays_while_an_operation_runs(backend, journal, config)
         await confirm(operator)
         await operator.until(lambda: bool(operator.controller.runner.under_way), "the move runs")
         switch = await choose(operator, config, "staging")
-        await operator.until_sees("Switch when that has ended")
+        await operator.until_sees("Switch clusters when that has finished")
     assert switch.wanted is None
 
 

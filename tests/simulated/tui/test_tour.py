@@ -41,7 +41,7 @@ async def touring(journal, size, stop_at, rest_s=0.01, go_on=None):
 async def test_it_moves_refuses_a_reboot_evacuates_and_explains_a_failure(journal, size):
     def shows_menu_or_why(app):
         said = "".join(str(caption.content) for caption in app.screen.query(Caption))
-        return "What if" in said or "explains why" in said
+        return "What if" in said or "to see why" in said
 
     go_on = asyncio.Event()
     async with touring(journal, size, shows_menu_or_why, go_on=go_on) as operator:
@@ -74,7 +74,7 @@ async def test_a_key_takes_over_in_the_middle_of_the_drag_and_does_nothing_else(
 
     async with touring(journal, (132, 36), is_under_way) as operator:
         await operator.until(lambda: is_under_way(operator.app), "dragged")
-        await operator.until_sees("Any key takes over")
+        await operator.until_sees("Press any key to take over")
         await operator.press("enter")
         await operator.until_sees("m Move (or drag)")
         assert not operator.board.dragging and not writes(operator)

@@ -47,7 +47,7 @@ async def test_the_slot_has_verdict_memory_and_forecast_and_hides_no_card() -> N
     async with on_board(make_cluster(3, 30), size=(120, 50)) as hands:
         hands.board.select("web01")
         await hands.press("m", *"node02")
-        assert "… asking" in hands.lines()[place_of(hands, "╭ web01 · 1 GiB")[1] + 1]
+        assert "… checking" in hands.lines()[place_of(hands, "╭ web01 · 1 GiB")[1] + 1]
         hands.board.show_verdicts({"node02": LIVE})
         untimed = Estimate("web01", "", "", copied_bytes=1 << 29)
         hands.board.show_estimates("node02", [untimed])

@@ -84,11 +84,11 @@ async def test_a_node_tells_whether_the_others_could_take_its_vms() -> None:
     async with SimulatedBackend(3, 12, speed=0, scenario="calm") as backend:
         roomy = backend.cluster
     assert any(
-        "the others have enough memory" in line for line in await lines(roomy, None, "alpha")
+        "the other nodes have enough memory" in line for line in await lines(roomy, None, "alpha")
     )
     full = tuple(replace(node, memory_used_bytes=node.memory_bytes) for node in roomy.nodes)
     told = await lines(replace(roomy, nodes=full), None, "alpha")
-    assert any("no memory elsewhere for" in line for line in told)
+    assert any("not enough memory elsewhere for" in line for line in told)
 
 
 async def test_a_node_that_is_not_examined_yet_does_not_tell_who_would_fence_it() -> None:
@@ -122,8 +122,8 @@ async def test_a_rescue_that_would_be_refused_is_not_offered() -> None:
     async with SimulatedBackend(speed=0, scenario="no-probes") as backend:
         await backend.advance(10)
         told = "\n".join(await lines(backend.cluster, backend.cluster.migrations[0].vm))
-        assert "neither guarded nor aborted: enable-startup-probes is false" in told
-        assert "guard it" not in told and "abort it" not in told
+        assert "cannot be guarded or aborted: enable-startup-probes is false" in told
+        assert "guard it" not in told and "abort the migration" not in told
 
 
 @pytest.mark.parametrize(("on_fail", "is_offered"), [(None, True), ("block", False)])

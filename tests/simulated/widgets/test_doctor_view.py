@@ -177,7 +177,7 @@ async def test_a_checklist_has_all_that_is_about_its_vm_and_begins_at_its_own() 
     async with reading(Examination(REPORT, NOON)) as reader:
         reader.view.vm = "web2"
         await reader.pilot.pause()
-        assert "web2  not yet known whether it can migrate live" in reader.lines()[0]
+        assert "web2  not yet checked for live migration" in reader.lines()[0]
         reader.view.show(Examination(REPORT, NOON), {"web2": Mobility(MobilityKind.REBOOT)})
         await reader.pilot.pause()
         assert "web2  cannot migrate live" in reader.lines()[0]
@@ -197,7 +197,7 @@ async def test_what_is_wrong_with_the_examination_itself_is_said() -> None:
         await reader.show(Examination(REPORT, NOON - 600, running_since=NOON - 2))
         assert "examining … 0:02" in reader.line("Doctor")
         await reader.show(Examination())
-        assert reader.line("not examined yet: press r")
+        assert reader.line("not examined yet; press r")
 
 
 async def test_r_and_a_click_on_the_head_want_another_examination() -> None:
@@ -215,7 +215,7 @@ async def test_what_waits_is_on_top_and_its_finding_is_marked() -> None:
     async with reading(Examination(report, NOON, waiting=(waiting,))) as reader:
         assert next(reader.rows()).startswith("◷ waits")
         assert "◷" in reader.line("on-fail")
-        assert reader.line("It is applied when the VM stops")
+        assert reader.line("The fix is applied when the VM stops")
         await reader.press("delete")
         said = reader.said()
         assert isinstance(said, DoctorView.CallOffWanted)

@@ -100,16 +100,16 @@ async def test_heads_keep_cpu_and_memory_while_something_is_carried() -> None:
 async def test_the_list_is_there_by_itself_where_not_all_nodes_are_seen() -> None:
     async with on_board(make_cluster(3, 9)) as hands:
         await hands.press("m")
-        assert not lines_with(hands, "targets, the best"), "all of them are seen"
+        assert not lines_with(hands, "targets, best"), "all of them are seen"
     async with on_board(make_cluster(32, 64), size=(80, 24)) as hands:
         before = hands.board.viewport.layout
         await hands.press("m")
-        assert lines_with(hands, "targets, the best")
+        assert lines_with(hands, "targets, best")
         assert hands.board.viewport.layout == before, "nothing makes room for it"
         await hands.press("tab")
-        assert not lines_with(hands, "targets, the best")
+        assert not lines_with(hands, "targets, best")
         await hands.press("tab", "escape")
-        assert not lines_with(hands, "targets, the best"), "the hand is empty"
+        assert not lines_with(hands, "targets, best"), "the hand is empty"
 
 
 async def test_down_and_enter_take_the_best() -> None:

@@ -70,7 +70,7 @@ async def test_sources_that_have_no_line_of_their_own_are_counted() -> None:
     many = tuple(StaleSource("libvirt", f"node{n}", NOW - 5, "refused") for n in range(5))
     text = await shown(replace(make_cluster(vm()), stale=many))
     assert "libvirt on node2: unreachable" in text and "(5 s)" in text
-    assert "node3" not in text and "and 2 more do not answer" in text
+    assert "node3" not in text and "and 2 more are not responding" in text
 
 
 async def test_one_is_no_plural() -> None:
@@ -91,8 +91,8 @@ async def test_who_is_on_the_way_and_who_takes_no_vm_is_counted() -> None:
 async def test_whether_any_node_may_fail_is_always_said(width: int) -> None:
     report = LossReport(Loss(("bravo",)), (VMFate("db1", "bravo", Fate.LOST, reason="banned"),))
     for audit, said in (
-        (Audit((LossReport(Loss(("alpha",))),)), "✔ can lose any node"),
-        (Audit((report,)), "⚠ cannot lose bravo: db1"),
+        (Audit((LossReport(Loss(("alpha",))),)), "✔ N+1 OK"),
+        (Audit((report,)), "⚠ cannot afford to lose bravo: db1"),
     ):
         assert said in await shown(make_cluster(), width, audit)
 

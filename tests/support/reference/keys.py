@@ -16,9 +16,11 @@ from widgets.base.keymap import CHANGEABLE
 def describe_keys():
     yield "# Keys"
     yield (
-        "`?` searches these on [the board](../board.md), and the symbols too. "
-        "Actions without a key are in the menu (`.`). A dialog shows its own keys. "
-        "The last column has the names for [your own keys](../configuration.md#your-own-keys)."
+        "On [the board](../board.md), press `?` to search these keys and the symbols. "
+        "Actions without a key are in the menu (`.`). A dialog shows its own keys."
+        "\n\nTo [change a key](../configuration.md#your-own-keys), use the name in the last column "
+        'under `[keys]` in `config.toml`. There, write a character as it is (`"E"`), '
+        'Ctrl-E as `"ctrl+e"`, and F5 as `"f5"`.'
     )
     yield "## Everywhere"
     yield _format_keys([*KEYS, *own_bindings(VmferryApp)])

@@ -53,7 +53,7 @@ def test_a_drag_with_a_real_mouse_moves_a_vm_in_the_demo(start: Start) -> None:
     assert "LIVE" in terminal.text
     terminal.type("\r")
 
-    terminal.until_sees("web1 is on bravo: ")
+    terminal.until_sees("web1 is now running on bravo: ")
     terminal.until(lambda text: "d Details" not in text, "closed")
     terminal.type("M")
     terminal.until_sees("mouse released")
@@ -159,5 +159,5 @@ def test_the_first_board_stays_where_it_is(tmp_path: Path, size: tuple[int, int]
     with Terminal(argv, {"HOME": str(tmp_path)}, columns=size[0], lines=size[1]) as terminal:
         terminal.until_sees("● web1")
         first = terminal.at("● web1")
-        terminal.until_sees("can lose any")
+        terminal.until_sees("N+1 OK")
         assert terminal.at("● web1") == first
