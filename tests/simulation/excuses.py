@@ -61,7 +61,7 @@ class Limit(StrEnum):
     ABANDONED_HOLD = "Leftover maintenance mode keeps a dead guest down"
     HARMFUL_START = "A dead guest stays down if its start would do harm"
     STALE_START = "A guest that died with its newest data starts on older data"
-    NODE_SHUTDOWN = "Migrations that Pacemaker starts by itself are not protected"
+    NODE_SHUTDOWN = "A node that shuts down during a move can be fenced"
     RACE = "An event just before a command is not seen"
     STALE_ARRIVAL = "A guest can arrive on a replica that has just become stale"
 
