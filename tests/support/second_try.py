@@ -5,6 +5,7 @@ The second try lists the tests that pass, for the summary of `.ci/run`.
 """
 
 import os
+from pathlib import Path
 
 import pytest
 
@@ -32,7 +33,7 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
         return
     reports = terminalreporter.stats
     failed_in_teardown = {each.nodeid for each in reports.get("error", ())}
-    with open(path, "a") as file:
+    with Path(path).open("a") as file:
         for report in reports.get("passed", ()):
             if report.nodeid not in failed_in_teardown:
                 print(f"{report.nodeid} ({suite})", file=file)
