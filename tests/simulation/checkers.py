@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from simulation.trial import Trial
 
 CRITICAL, REFUSED = 2, 4
-_IS_ON = re.compile(r"\b(\w+) (?:is|is running|runs|stays) on (\w+)\b")
+_IS_ON = re.compile(r"\b(\w+) (?:is(?: now)?(?: running)?|runs|stays) on (\w+)\b")
 _STANDBY = re.compile(r"\b(\w+) is (not )?in standby(?:, but| and|, and)")
 _KEEPS_RUNNING_ON = re.compile(r"\b(\w+)(?: stays blocked[^;]*; its guest)? keeps running on (\w+)")
 _KEEPS_RUNNING = re.compile(r"^(\w+)\b[^;]*; its guest (?:keeps running|was not restarted)")

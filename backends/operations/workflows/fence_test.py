@@ -113,7 +113,7 @@ async def propose_fence_test(context: Context, node: str) -> Proposal[FenceTest]
         briefing=Briefing(
             warnings=plan.warnings,
             not_checked=plan.unchecked,
-            effects=(Remark(f"the power to {node} is cut, without a shutdown", Level.HARM),),
+            effects=(Remark(f"the power to {node} will be cut without a shutdown", Level.HARM),),
         ),
         stakes=Stakes(needs_unchecked=bool(plan.unchecked)),
     )
@@ -153,7 +153,7 @@ async def plan_fence_test(backend: Backend, node: str) -> FenceTest:
     if stays_off := why_stays_off(survey.fencing, node):
         warnings = (stays_off, *warnings)
     elif sbd is not None and sbd.may_rejoin_too_soon and not start:
-        too_soon = f"if {node} boots within SBD's msgwait, Pacemaker there stops itself"
+        too_soon = f"if {node} boots within SBD's msgwait, Pacemaker will stop on that node"
         warnings = (*warnings, f"{too_soon}: set SBD_DELAY_START=yes")
     warnings = (*warn_of_own_fencing(await find_own_node(backend, [node]), start), *warnings)
     return FenceTest(fence, start, warnings, shutdown.unchecked)
@@ -172,11 +172,11 @@ def _list_warnings(shutdown: Shutdown, action: ChangedOption | None) -> Iterator
     yield from shutdown.remarks
     if shutdown.cluster_filesystems:
         yield (
-            f"it still has {all_of(shutdown.cluster_filesystems)} mounted: the disks of guests "
-            "there hang until another node has recovered its journal"
+            f"it still has {all_of(shutdown.cluster_filesystems)} mounted. Guest disks there "
+            "will hang until another node has recovered the journal"
         )
     if action is not None:
-        yield f"this proves the action reboot, but the cluster uses {action.name}={action.value}"
+        yield f"this tests the reboot action, but the cluster uses {action.name}={action.value}"
 
 
 def _require_no_panic(reaction: ChangedOption | None) -> None:
@@ -184,7 +184,7 @@ def _require_no_panic(reaction: ChangedOption | None) -> None:
     that cuts no power would pass the test."""
     if reaction is not None and reaction.value.lower() == "panic":
         raise Refused(
-            f"with {reaction.name}=panic a node reboots itself when it hears that it was fenced, "
+            f"with {reaction.name}=panic, a node reboots itself when it learns that it was fenced, "
             "so a new boot id proves nothing",
             fix=f"set {reaction.name}=stop during the test",
         )
@@ -196,7 +196,7 @@ def why_cannot_fence(cluster: Cluster, name: str) -> str | None:
     if not node.standby or list_vms_on(cluster, name):
         return f"it has to be empty and in standby first: `vmferry evacuate {name}`"
     if cluster.fencing_enabled is False:
-        return "fencing is off"
+        return "fencing is disabled"
     mark = node.rolling_reboot or ""
     return why_reserved(node) or why_cannot_leave_service(
         cluster, name, mark, list_standby_voters(cluster)
@@ -222,7 +222,9 @@ async def prove_fencing(run: Run, node: str, plan: FenceTest) -> None:
     await require_empty(backend, node)
     before = await read_boot_id(backend, node)
     if before is None:
-        raise Refused("its boot id cannot be read, so a power cut could not be proven", where=node)
+        raise Refused(
+            "its boot id cannot be read, so a power cut could not be verified", where=node
+        )
     cluster = backend.cluster
     with run.begin(FenceTestIntent(node=node)) as part:
         await _fence_and_await_boot(part, node, plan.fence, before)
@@ -237,7 +239,7 @@ async def prove_fencing(run: Run, node: str, plan: FenceTest) -> None:
             "",
             Stage.DONE,
             f"the fence device has cut the power to {node}, and {node} has booted again. It is "
-            f"still in standby: `vmferry unstandby {node}`",
+            f"still in standby. To put it back into service, run `vmferry unstandby {node}`",
         )
     )
 
@@ -268,12 +270,12 @@ async def _fence_and_await_boot(run: Run, node: str, command: Command, before: s
             entry.close("no result")
             history = in_shell(f"stonith_admin --history {node}", backend.cluster.shell)
             raise WorkflowFailed(
-                "the fencer gave no result: nothing is proven, and it may still cut the power",
+                "the fencer gave no result, so nothing is proven, and the power may still be cut",
                 where=node,
-                fix=f"keep it in standby until `{history}` shows the end",
+                fix=f"keep it in standby until `{history}` shows that the fencing has finished",
             ) from error
         what = with_reason(
-            "the fence device reports success, but does not cut the power", error.what
+            "the fence device reports success but does not cut the power", error.what
         )
         raise _close_as_disproven(backend, entry, node, what) from error
 
@@ -283,7 +285,7 @@ async def _follow_fencing(
 ) -> str | None:
     """Wait for a fencing that goes on after `stonith_admin` has failed or timed out. Return its
     last status; `None` if it is not in the fencer's history."""
-    report(Progress("", Stage.PROVING, f"waiting until the fencing of {node} has ended"))
+    report(Progress("", Stage.PROVING, f"waiting for the fencing of {node} to finish"))
     end = backend.cluster.taken_at + stretch(FENCED_WITHIN_S)
     while backend.cluster.taken_at < end:
         with suppress(VmferryError):
@@ -307,7 +309,7 @@ def _close_as_disproven(
         what,
         where=node,
         fix=(
-            f"if {node} fails, its VMs are not started elsewhere, or run twice: repair the device. "
+            f"if {node} fails, its VMs will either stay down or run twice. Repair the device. "
             f"Pacemaker may have stopped on {node}, so start it there"
         ),
     )
@@ -317,7 +319,7 @@ async def finish_fence_test(run: Run, intent: FenceTestIntent) -> None:
     """Close the journal entry of an interrupted fence test, and tell the operator to repeat the
     test."""
     run.entry.close("interrupted")
-    run.say(Stage.DONE, f"the fence test of {intent.node} was interrupted: repeat it")
+    run.say(Stage.DONE, f"the fence test of {intent.node} was interrupted. Run it again")
 
 
 async def read_last_fencings(backend: Backend, journal: Journal) -> dict[str, float | None]:

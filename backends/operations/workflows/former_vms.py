@@ -37,7 +37,7 @@ class FormerVMs(Struct, frozen=True):
         if self.doubt:
             return f"{self.describe_doubt()}. No VM is known to have left it"
         down = f" (not running: {some_of(self.down)})" if self.down else ""
-        return f"no VM that belongs on {self.node} runs on another node{down}"
+        return f"no VM that belongs on {self.node} is running on another node{down}"
 
     def require_complete(self) -> None:
         """Raise `Refused` if VMs have left the node, and the list of them may be incomplete.
@@ -61,7 +61,7 @@ async def find_former_vms(
         *seen,
         *(each.vm for each in read_last_evacuees(context.journal, backend.cluster, node)),
     }
-    doubt: str | None = "Pacemaker's records are out of reach"
+    doubt: str | None = "Pacemaker's records are not accessible"
     if isinstance(backend, HasHistory):
         try:
             trace, doubt = await read_displaced(backend.record, node, only_recent=only_recent)

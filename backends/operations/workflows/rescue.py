@@ -49,31 +49,32 @@ _ABORT = RescueTexts(
     "Abort migration",
     "Abort the migration of {vm}",
     "aborting the migration of {vm}",
-    "This aborts the migration. The guest keeps running on {source}, and is not restarted.",
+    "This aborts the migration. The guest keeps running on {source} and is not restarted.",
 )
 RESCUE_TEXTS = {
     RescueMode.ABORT: _ABORT,
     RescueMode.CUT: replace(
-        _ABORT, meaning="This aborts the migration. {vm} is guarded, and keeps running on {source}."
+        _ABORT,
+        meaning="This aborts the migration. {vm} is guarded and keeps running on {source}.",
     ),
     RescueMode.GUARD: RescueTexts(
         "Guard",
         "Guard the migration of {vm}",
         "guarding the migration of {vm}",
-        "{vm} stays in maintenance mode until the migration has ended. After the timeout the "
-        "migration may still finish or stop; the guest is not restarted in either case.",
+        "This puts {vm} into maintenance mode until the migration has ended, so that a timeout "
+        "cannot restart the guest. After the timeout, the migration may still finish or fail.",
     ),
     RescueMode.RECOVER: RescueTexts(
         "Recover",
         "Recover {vm}",
         "recovering {vm}",
-        "The migration of {vm} failed, but its guest still runs on {source}. This clears the "
+        "The migration of {vm} failed, but its guest is still running on {source}. This clears the "
         "failure without restarting the guest.",
     ),
 }
 
 
-_DEAD = "The guest of {vm} has ended. This hands the VM back to Pacemaker, which starts it."
+_DEAD = "The guest of {vm} has stopped. This hands the VM back to Pacemaker, which starts it."
 _LEFT = (
     "{vm} was left in maintenance mode. This finds out where its guest runs, and hands the VM "
     "back to Pacemaker without restarting it."
@@ -156,12 +157,12 @@ def _make_briefing(
     """Return what the operator reads before confirming the abort, temporary maintenance mode or
     recovery: the commands, and the effects on this and other guests."""
     stops = (
-        Remark(f"{other} is stopped as well: its placement depends on {name}", Level.HARM)
+        Remark(f"{other} will be stopped too, because its placement depends on {name}", Level.HARM)
         for other in plan.stopped
     )
     warnings = tuple(
-        f"{other} is migrating to a node where it ran before: this may restart its guest. "
-        "If you can, wait until it has arrived"
+        f"{other} is migrating to a node where it ran before, so this may restart its guest. "
+        "If you can, wait until that migration has finished"
         for other in endangered_vms
     )
     return Briefing(
@@ -204,7 +205,7 @@ async def _resume_rescue(run: Run, intent: RescueIntent) -> None:
         await finish_rescue(run, intent)
     else:
         run.entry.close("nothing left to do")
-        run.say(Stage.DONE, f"{vm.id} is on {vm.node}, and nothing is left to do")
+        run.say(Stage.DONE, f"{vm.id} is on {vm.node}, and no action is needed")
 
 
 RESCUE = OperationSpec(RescueIntent, _describe_rescue, _resume_rescue, resumes_unsent=False)

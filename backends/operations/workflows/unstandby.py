@@ -55,16 +55,16 @@ async def propose_unstandby(context: Context, node: str) -> Proposal[FormerVMs]:
     staying = tuple(vm for vm in former.away if vm not in returning)
     effects = list(describe_actions(cluster, actions))
     if staying:
-        effects.append(Remark(f"staying where they are: {', '.join(staying)}"))
+        effects.append(Remark(f"VMs that will not move back: {', '.join(staying)}"))
     draft = Proposal(
         context=context,
         plan=replace(former, away=staying),
         run=_run,
         goal=partial(_list_unmet, node),
         name=node,
-        title=f"End the standby of {node}",
+        title=f"Take {node} out of standby",
         label="End standby",
-        doing=f"ending the standby of {node}",
+        doing=f"taking {node} out of standby",
         work=Work(
             commands=with_history_cleared([command], cluster, actions),
             actions=actions,
@@ -108,7 +108,7 @@ async def end_standby(run: Run, node: str, *, confirmed: Collection[str] = ()) -
     require_endable(cluster, node)
     predicted = await predict_end_of_standby(backend, node)
     if stopped := _name_unconfirmed_stops(cluster, predicted, confirmed):
-        raise Refused(f"Pacemaker would immediately stop and start {stopped}", where=node)
+        raise Refused(f"Pacemaker would immediately restart {stopped}", where=node)
     needed = with_history_cleared([ending_standby(require_node(cluster, node))], cluster, predicted)
     await run.require_permission(needed)
     intent = UnstandbyIntent(node=node, confirmed=tuple(confirmed))
@@ -122,14 +122,14 @@ def require_endable(cluster: Cluster, node: str) -> None:
     if not known.standby:
         raise Refused("it is not in standby", where=node)
     if any((each.node, each.status) == (node, "pending") for each in cluster.fencing):
-        raise Refused("it is being fenced", where=node, fix="wait until that has ended")
+        raise Refused("it is being fenced", where=node, fix="wait until the fencing has finished")
     if reason := standby_unended(cluster, known):
         raise Refused(reason.reason, fix=reason.fix)
     if leaving := [each.vm for each in cluster.migrations if each.source == node]:
         raise Refused(
-            f"a migration from there is running ({', '.join(leaving)}), and the end of the standby "
+            f"a migration from this node is running ({', '.join(leaving)}), and ending standby "
             "could restart its guest",
-            fix="wait until it has ended",
+            fix="wait until the migration has finished",
             where=node,
         )
 
@@ -162,7 +162,7 @@ async def finish_end_standby(run: Run, intent: UnstandbyIntent) -> None:
         raise WorkflowFailed(
             f"it stays in standby: {error.what}",
             where=node,
-            fix="try again to end the standby, and review the new plan",
+            fix="try again and review the new plan",
         ) from error
     if not await run.until(lambda now: not list_commands(now), within_s=NOTICED_WITHIN_S):
         raise WorkflowFailed(
@@ -180,7 +180,7 @@ async def finish_end_standby(run: Run, intent: UnstandbyIntent) -> None:
 
 UNSTANDBY = OperationSpec(
     UnstandbyIntent,
-    lambda intent: f"ending the standby of {intent.node}",
+    lambda intent: f"taking {intent.node} out of standby",
     finish_end_standby,
     Order.NODES,
     undo="evacuate the node again instead",

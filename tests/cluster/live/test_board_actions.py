@@ -122,7 +122,7 @@ async def test_a_copy_is_aborted_another_guarded_and_a_leftover_cleared(
         await operator.select("app1")
         await operator.press("c")
         await operator.confirm("cli-ban-app1-on-alpha", "nothing will be stopped or moved")
-        await operator.sees("app1 has no ban or preference")
+        await operator.sees("app1 no longer has a ban or a preference")
 
         await operator.press("4")
         # On a busy machine, late answers of libvirt would push these off the screen.

@@ -89,7 +89,7 @@ async def test_abort_works_for_own_and_foreign_migrations(
         try:
             assert (await task)[-1].stage is Stage.DONE
         except WorkflowFailed as error:
-            assert "called off" in str(error) or "history was cleaned" in str(error)
+            assert "move was cancelled" in str(error) or "history was cleaned" in str(error)
         else:
             assert found(backend, "web2").node == "bravo"
     assert not list(journal.interrupted())

@@ -67,7 +67,7 @@ async def test_a_move_and_its_abort_are_both_finished_by_the_next_start(
         lab.wait(lambda: is_copying(lab, "web2"), PATIENCE_S, "the copy")
         vmferry.kill(*ABORT, at="before domjobabort")
         told = await finish(connect, vmferry.home, "alpha")
-    assert "called off" in told
+    assert "move was cancelled" in told
     aftermath.check()
 
 
@@ -81,7 +81,7 @@ async def finish(connect: Connect, home: Path, node: str) -> str:
             try:
                 await carry_out(resume, backend, act)
             except WorkflowFailed as error:
-                assert "called off" in str(error) and node == "alpha", error
+                assert "move was cancelled" in str(error) and node == "alpha", error
                 failures.append(str(error))
         assert found(backend, "web2").node == node
         assert not list(interrupted(backend, journal))

@@ -138,7 +138,7 @@ async def test_migration_with_a_node_dying_meanwhile(
         lab.wait_online()
         if lost == "alpha":
             # It was, with its node: what is said depends on whether a guard was up by then.
-            assert "not restarted" not in told and "live, nothing" not in told, told
+            assert "not restarted" not in told and "live, without a restart" not in told, told
         elif care is Care.NONE:
             expect(aftermath, told, Cause.WARNED)
         else:
@@ -198,7 +198,7 @@ def expect(aftermath: Aftermath, told: str, cause: Cause) -> None:
     if "guest was restarted" in told:
         aftermath.expect_reboot("web2", cause)
     else:
-        assert any(text in told for text in (", paused ", "(live,", "was not restarted")), told
+        assert any(text in told for text in (" downtime", "(live,", "was not restarted")), told
 
 
 def fenced(backend: Backend, name: str) -> bool:

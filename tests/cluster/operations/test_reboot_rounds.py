@@ -124,7 +124,7 @@ def test_rolling_reboot_stops_on_failed_reboot_or_low_memory(
         first, second, third = (each["node"] for each in plan_of(stopped)["nodes"])
         assert f"{first} was not rebooted" in stopped.said
         colleague = CommandLine(lab, vmferry.home / "colleague")
-        assert "another rolling reboot is under way" in colleague.run(*BEGIN, code=REFUSED).said
+        assert "another rolling reboot is in progress" in colleague.run(*BEGIN, code=REFUSED).said
 
         script.write_text('sed s/[.]restart/.request/ "$(command -v reboot)" | sh')  # power off
         vmferry.kill(*CONTINUE, at=f"after {script.name}")
@@ -180,7 +180,7 @@ def test_no_second_node_goes_into_standby_after_a_colleagues(
     aftermath.begin()
     with nothing_left(vmferry, aftermath, "charlie"):
         stopped = vmferry.run(*BEGIN, "charlie", at=f"after {moves()}", then=standby, code=FAILED)
-        assert "alpha is in standby, and quorum is at risk" in stopped.said
+        assert "alpha is in standby, and taking" in stopped.said
         lab.wait(lab.cluster.is_idle, PATIENCE_S, "rest")
         lab.run("bravo", "crm_standby", "--node", "alpha", "--delete")
         vmferry.run(*CONTINUE)
@@ -198,7 +198,7 @@ def test_a_round_is_continued_after_the_line_was_lost(
 
     with nothing_left(vmferry, aftermath, "charlie"):
         stopped = vmferry.run(*BEGIN, "charlie", at="before crm_standby", then=cut, code=FAILED)
-        assert "--continue" in stopped.said and "state of charlie is not known" in stopped.said
+        assert "--continue" in stopped.said and "state of charlie is unknown" in stopped.said
         for node in lab.nodes:
             lab.restore_ssh(node)
         vmferry.run(*CONTINUE)
@@ -222,7 +222,7 @@ def test_ten_fence_tests_judge_the_device_and_touch_no_guest(
     aftermath.begin()
     works = (lab.mend_fencing, "")
     refuses = (lab.break_fencing, "the fence device does not work")
-    lies = (lab.let_fencing_lie, "reports success, but does not cut the power")
+    lies = (lab.let_fencing_lie, "reports success but does not cut the power")
     for prepare, fault in (works, *3 * (refuses, lies, works)):
         before = boot_ids(lab)
         prepare()

@@ -40,7 +40,7 @@ def test_a_fence_device_is_believed_only_with_a_new_boot_id(
     for prepare, fault in (
         (lab.mend_fencing, ""),
         (lab.break_fencing, "the fence device does not work"),
-        (lab.let_fencing_lie, "reports success, but does not cut"),
+        (lab.let_fencing_lie, "reports success but does not cut"),
     ):
         lab.mend_fencing()
         lab.wait_online()

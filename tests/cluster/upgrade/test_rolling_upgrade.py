@@ -51,7 +51,7 @@ async def test_a_copy_to_the_new_release_and_one_back_are_aborted(
                 with held(upgrading, FROM_OLD):
                     await copied(backend, FROM_OLD)
                     await rescue(backend, FROM_OLD, RescueMode.ABORT, journal)
-                assert "called off" in str(await failure_of(task))
+                assert "move was cancelled" in str(await failure_of(task))
             assert upgrading.where(FROM_OLD) == source
             if source == OLD:
                 await move(backend, FROM_OLD, NEW, journal)

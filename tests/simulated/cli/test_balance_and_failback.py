@@ -78,7 +78,7 @@ def test_balance_moves_a_vm_to_a_full_node_once_another_has_left_it(vmferry):
     ended = vmferry("balance", "--yes", on=backend)
     assert ended.code == 0 and "make room for" in ended.err, ended.err
     assert "GiB needed" not in ended.err, ended.err
-    assert "balanced well enough" in vmferry("balance", "--yes", on=backend).err
+    assert "already well balanced" in vmferry("balance", "--yes", on=backend).err
 
 
 def test_failback_advises_every_step_that_puts_the_node_back_in_service(vmferry):

@@ -28,7 +28,10 @@ def with_record(pairs):
 
 @pytest.mark.parametrize(
     ("pairs", "kind", "advice"),
-    [(LATER, "a later vmferry", "upgrade vmferry"), (DAMAGED, "damaged record", "by hand")],
+    [
+        (LATER, "a newer version of vmferry", "upgrade vmferry"),
+        (DAMAGED, "damaged record", "by hand"),
+    ],
     ids=["later", "damaged"],
 )
 @pytest.mark.parametrize("line", ["status", "doctor", "clear web1 --yes", "release web1 --yes"])
@@ -42,7 +45,7 @@ def test_unreadable_record_is_named_with_its_remedy(vmferry, line, pairs, kind, 
 
 def test_monitoring_sees_an_unreadable_record(vmferry):
     ended = vmferry("check", "--quick", on=with_record(LATER))
-    assert ended.code == 1 and "a later vmferry" in ended.out
+    assert ended.code == 1 and "a newer version of vmferry" in ended.out
     [record] = json.loads(vmferry("status", "--json", on=with_record(LATER)).out)["records"]
     assert "format 3" in record["unreadable"]
 
@@ -59,7 +62,7 @@ def test_clear_does_not_overlook_the_record_of_a_vmferry_that_was_just_killed(vm
     backend.world.state.signs[OWNER["vmferry-run"]] = math.inf
     ended = vmferry("clear", "web1", "--yes", on=backend)
     assert (ended.code, written(backend)) == (4, [])
-    assert "web1 has on-fail=block" in ended.err and "repeat this after 20 s" in ended.err
+    assert "web1 has on-fail=block" in ended.err and "try again in 20 s" in ended.err
 
 
 def test_colleagues_maintenance_outlasts_a_refresh(vmferry):

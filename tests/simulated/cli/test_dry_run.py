@@ -96,7 +96,7 @@ def test_what_an_earlier_run_left_open_is_told_and_left(vmferry: Vmferry, home: 
     journal = Journal(home / ".local/state/vmferry/acts")
     journal.create_entry(UnstandbyIntent(cluster="demo", node="charlie", at=time.time())).release()
     ended = vmferry("migrate", "web1", "bravo", "--dry-run", "--yes", on=backend)
-    assert ended.code == 0 and "ending the standby of charlie" in ended.err
+    assert ended.code == 0 and "taking charlie out of standby" in ended.err
     assert written(backend) == []
     (left,) = journal.interrupted()
     left.release()

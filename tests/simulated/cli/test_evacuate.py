@@ -116,14 +116,16 @@ def test_yes_leaves_who_would_be_rebooted_and_names_them(vmferry: Vmferry) -> No
     last = msgspec.json.decode(ended.out.splitlines()[-1], type=EvacuateLine)
     assert isinstance(last, EvacuationFailed) and "mail stays on bravo" in last.reason
     assert on(backend, "bravo") == {"mail"} and backend.world.guest("mail").boots == 1
-    assert "unless you confirm the stop of mail" in ended.err
+    assert "unless you agree to shut down mail" in ended.err
 
 
 def test_allow_reboot_takes_them_along(vmferry: Vmferry) -> None:
     backend = calm()
     ended = vmferry("evacuate", "bravo", "--yes", "--allow-reboot", on=backend)
     assert ended.code == 0, ended.err
-    assert "bravo is in standby and empty: 2 moved live; mail restarted, as confirmed" in ended.err
+    assert (
+        "bravo is in standby and empty: 2 VMs moved live; mail restarted, as confirmed" in ended.err
+    )
     assert on(backend, "bravo") == set()
 
 
@@ -153,7 +155,7 @@ def test_the_advice_on_a_ban_empties_the_node_and_keeps_the_home(vmferry: Vmferr
 
 def test_a_stopped_guest_is_not_called_restarted(vmferry: Vmferry) -> None:
     ended = vmferry("evacuate", "alpha", "--yes", "--allow-reboot", on=pair_with_a_ban())
-    assert ended.err.splitlines()[-1].endswith("1 moved live; web1 is stopped, as confirmed")
+    assert ended.err.splitlines()[-1].endswith("1 VM moved live; web1 is stopped, as confirmed")
 
 
 def test_a_rolling_reboot_offers_no_restart_for_a_banned_vm(vmferry: Vmferry) -> None:
@@ -201,9 +203,7 @@ def test_a_reboot_is_confirmed_on_its_own_and_not_by_the_name_of_the_node(
     with on_terminal(home, "evacuate", "bravo") as terminal:
         terminal.until_writes("Evacuate bravo VM by VM? [y/N] ")
         terminal.type("y\n")
-        terminal.until_writes(
-            "Type REBOOT to accept the stop of mail, or press Enter to skip that: "
-        )
+        terminal.until_writes("Type REBOOT to shut down mail, or press Enter to skip that: ")
         terminal.type(typed)
         assert terminal.end() == code
     assert says in terminal.written

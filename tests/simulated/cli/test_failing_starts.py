@@ -160,5 +160,5 @@ def test_a_broken_file_does_not_refuse_the_live_part_of_an_evacuation(site):
     site.break_file()
     ended = site.run("evacuate alpha --yes")
     said = " ".join((ended.out + ended.err).split())
-    assert f"a standby is refused: {REFUSAL}" in said
+    assert f"standby was refused: {REFUSAL}" in said
     assert (ended.code, site.guest.host) == (1, "alpha")

@@ -69,7 +69,7 @@ def test_with_yes_what_was_left_open_is_finished_first(
     assert ended.code == 0, ended.err
     said = ended.err.splitlines()
     assert said[0] == "an earlier run was moving web1 from alpha to bravo: finishing that first"
-    assert "web1 is on bravo: " in ended.err
+    assert "web1 is now running on bravo: " in ended.err
     assert is_clearing(written(backend)[0], "web1")
     assert opened(home) == 0
 
@@ -142,7 +142,7 @@ def test_asked_on_a_terminal_enter_finishes_it_and_no_leaves_it(home: Path) -> N
     acts.create_entry(intent).release()
     for typed, left in (("n\n", 1), ("\n", 0)):
         with on_terminal(home, "clear", "web1") as terminal:
-            terminal.until_writes("ending the standby of alpha. Finish that first? [Y/n] ")
+            terminal.until_writes("taking alpha out of standby. Finish that first? [Y/n] ")
             terminal.type(typed)
             assert terminal.end() == 0
         assert opened(home) == left

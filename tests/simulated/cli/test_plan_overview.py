@@ -74,7 +74,7 @@ def test_starts_of_several_vms_overfill_a_node_only_with_consent(vmferry):
 
 def test_the_start_of_one_vm_only_warns_of_overfilling(vmferry):
     ended = vmferry("start", "web1", "--yes", on=stopped_and_full(vmferry))
-    assert ended.code == 0 and "warning: this start overfills" in ended.err
+    assert ended.code == 0 and "warning: starting it overfills" in ended.err
 
 
 def test_a_rolling_reboot_has_one_warning_for_all_vms_without_failover(vmferry):

@@ -80,7 +80,7 @@ async def test_a_migration_that_fails_was_warned_of_and_is_no_success(journal: J
         assert any("restarts the guest" in warning for warning in proposal.briefing.warnings)
         backend.world.fail_next_migration("web1")
         error = await failure_of(confirm_and_run(proposal))
-        assert "web1 was restarted without your consent" in error.what
+        assert "web1 was restarted without your confirmation" in error.what
 
 
 async def test_the_migration_is_guarded_if_its_target_goes_into_standby(journal: Journal) -> None:
@@ -108,3 +108,36 @@ async def test_migration_that_would_get_its_target_fenced_is_refused(journal: Jo
         proposal = await propose_change(context, change)
         assert "libvirt is down on bravo" in proposal.refusal
         assert "bravo would be fenced" in proposal.refusal
+
+
+@pytest.mark.parametrize(
+    ("kind", "title", "done", "removed"),
+    [
+        (
+            ChangeKind.BAN,
+            "Ban web1 from bravo",
+            "web1 is banned from bravo",
+            "web1 may run on bravo again",
+        ),
+        (
+            ChangeKind.PREFER,
+            "Make web1 prefer bravo",
+            "web1 now prefers bravo",
+            "web1 no longer prefers bravo",
+        ),
+    ],
+)
+async def test_the_messages_name_the_node(
+    kind: ChangeKind, title: str, done: str, removed: str, journal: Journal
+) -> None:
+    async with calm() as backend:
+        context = Context(backend, journal)
+        proposal = await propose_change(
+            context, plan_change(backend.cluster, kind, "web1", "bravo")
+        )
+        assert proposal.title == title
+        reports = await confirm_and_run(proposal)
+        removal = past_actions(journal, backend.cluster)[0].change
+        later = await confirm_and_run(await propose_change(context, removal))
+        assert (reports[-1].text, later[-1].text) == (done, removed)
+        assert not any("the node" in each.text for each in (*reports, *later))

@@ -73,7 +73,7 @@ async def test_a_latecomer_leaves_before_the_standby_stops_its_storage(backend, 
     evacuation = asyncio.create_task(confirm_and_run(proposal))
     await until(lambda: backend.cluster.node("alpha").standby, "the standby")
     assert not running_on(backend, "alpha") and not backend.cluster.migrations
-    assert "2 moved live" in (await evacuation)[-1].text
+    assert "2 VMs moved live" in (await evacuation)[-1].text
     evacuees = read_last_evacuees(journal, backend.cluster, "alpha")
     assert {each.vm for each in evacuees} == {"web1", "web2"}
 

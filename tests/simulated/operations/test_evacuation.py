@@ -110,7 +110,7 @@ async def test_the_node_ends_empty_and_in_standby_and_the_confirmed_one_is_resta
     before = boots(backend)
     reports = await carry_out(evacuate, backend, "alpha", way, journal, allow_reboot=True)
     assert reports[-1].stage is Stage.DONE
-    assert "alpha is in standby and empty: 7 moved live" in reports[-1].text
+    assert "alpha is in standby and empty: 7 VMs moved live" in reports[-1].text
     assert running_on(backend, "alpha") == set()
     assert rebooted(backend, before) == {"legacy-erp"}
     assert (left_behind(backend), unfinished(journal)) == ([], [])
@@ -124,7 +124,7 @@ async def test_vm_without_consent_stays_and_is_named_while_others_move(
     assert "crm_standby" not in " ".join(map(str, plan.commands(VM_BY_VM)))
     done = (await carry_out(evacuate, backend, "bravo", VM_BY_VM, journal))[-1]
     assert done.stage is Stage.DONE, "just what was confirmed"
-    assert "2 moved live" in done.text and "mail stays on bravo: " in done.text
+    assert "2 VMs moved live" in done.text and "mail stays on bravo: " in done.text
     assert running_on(backend, "bravo") == {"mail"} and not in_standby(backend, "bravo")
     assert rebooted(backend, before) == set()
     assert (left_behind(backend), unfinished(journal)) == ([], [])
@@ -144,7 +144,7 @@ async def test_a_vm_that_prefers_the_node_does_not_fail_back(
 ) -> None:
     """`vpn` prefers alpha by more than its stickiness."""
     done = (await carry_out(evacuate, backend, "alpha", VM_BY_VM, journal))[-1]
-    assert "the constraint of vpn remains" in done.text
+    assert "vpn keeps its constraint" in done.text
     assert "legacy-erp stays on alpha: allow-migrate is not set on it" in done.text
     assert place(backend, "vpn") == "charlie" and found(backend, "vpn").constraints
     again = await plan_evacuation(backend, "alpha")
@@ -281,7 +281,7 @@ async def test_an_unmanaged_vm_stays_and_is_named_though_all_else_is_done(
     plan = await plan_evacuation(backend, "charlie")
     assert plan.having(VM_BY_VM, Outcome.STAY) == ("files",)
     error = await failure_of(carry_out(evacuate, backend, "charlie", VM_BY_VM, journal))
-    assert "charlie is in standby, but files stays on it (unmanaged)" in str(error)
+    assert "charlie is in standby, but files is still there (unmanaged)" in str(error)
     assert running_on(backend, "charlie") == {"files"}
     assert left_behind(backend) == []
 
@@ -332,8 +332,8 @@ async def test_closing_check_names_a_killed_guest_that_pacemaker_counts_as_activ
         await backend.refresh()
     error = await failure_of(carry_out(evacuate, backend, "charlie", STANDBY, journal))
     assert backend.world.guest("files").runs_on == ()
-    assert "files has lost its guest without your consent" in str(error)
-    assert "its guest no longer runs" in str(error)
+    assert "files has lost its guest without your confirmation" in str(error)
+    assert "its guest is no longer running" in str(error)
 
 
 async def test_refused_evacuation_gives_the_reason() -> None:
@@ -415,7 +415,7 @@ async def test_evacuation_interrupted_in_standby_is_finished(
     point = (Stage.FOLLOWING, "files") if way is STANDBY else (Stage.CLEARING, "")
     await cut_short_when(backend, journal, way, *point)
     said = await next_start(backend, journal)
-    assert "charlie is in standby and empty: 4 moved live" in said
+    assert "charlie is in standby and empty: 4 VMs moved live" in said
     assert running_on(backend, "charlie") == set() and in_standby(backend, "charlie")
     assert (left_behind(backend), unfinished(journal)) == ([], [])
 
@@ -426,7 +426,7 @@ async def test_evacuation_interrupted_before_any_move_reports_that(
     before = await configured(backend)
     await cut_short_when(backend, journal, STANDBY, Stage.MOVING, "")
     said = await next_start(backend, journal)
-    assert "charlie: no VM had moved, nothing is left to do" in said
+    assert "no VM had left charlie yet, so there is nothing to finish" in said
     assert (await configured(backend), unfinished(journal)) == (before, [])
 
 
@@ -438,7 +438,7 @@ async def test_interrupted_end_of_standby_is_resumed(
     await cut_short(at(Stage.MOVING), end_standby, backend, "charlie", journal)
     assert unfinished(journal) == ["bring back"]
     said = await next_start(backend, journal)
-    assert said[0] == "ending the standby of charlie" and said[-1] == "charlie is out of standby"
+    assert said[0] == "taking charlie out of standby" and said[-1] == "charlie is out of standby"
     assert not in_standby(backend, "charlie") and unfinished(journal) == []
 
 

@@ -71,7 +71,7 @@ async def test_a_late_answer_after_the_last_check_is_waited_for(
     ("device", "says"),
     [
         (FenceDevice.REFUSES, "the fence device does not work"),
-        (FenceDevice.CUTS_NO_POWER, "the fence device reports success, but does not cut the power"),
+        (FenceDevice.CUTS_NO_POWER, "the fence device reports success but does not cut the power"),
     ],
 )
 async def test_a_device_that_refuses_or_lies_fails(

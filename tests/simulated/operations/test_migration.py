@@ -73,7 +73,7 @@ async def test_a_live_move_is_followed_proven_cleared_and_closed(
     stages = list(dict.fromkeys(report.stage for report in reports))
     order = [Stage.MOVING, Stage.FOLLOWING, Stage.PROVING, Stage.CLEARING, Stage.DONE]
     assert [stage for stage in stages if stage in order] == order
-    assert reports[-1].text.startswith(f"{LIVE} is on {target}: ")
+    assert reports[-1].text.startswith(f"{LIVE} is now running on {target}: ")
     vm = found(backend, LIVE)
     assert (vm.node, vm.nodes, vm.state, vm.constraints) == (
         target, (target,), VMState.RUNNING, (),
@@ -277,7 +277,7 @@ async def test_cancelled_move_leaves_migration_running_and_entry_open(
     assert backend.cluster.migration(LIVE) is not None
     assert found(backend, LIVE).constraints
     said = await next_start(backend, journal)
-    assert any(text.startswith(f"{LIVE} is on {target}: ") for text in said)
+    assert any(text.startswith(f"{LIVE} is now running on {target}: ") for text in said)
     assert await configured(backend) == before
     assert unfinished(journal) == []
 
@@ -308,7 +308,7 @@ async def test_a_backend_that_closes_meanwhile_says_that_pacemaker_goes_on(
         await backend.close()
         error = await failure_of(moving)
     assert isinstance(error, WorkflowFailed) and "connection" in str(error)
-    assert "Pacemaker continues" in (error.fix or "")
+    assert "Pacemaker will continue" in (error.fix or "")
     assert "move" in unfinished(journal)
 
 
@@ -322,11 +322,11 @@ async def test_nothing_is_settled_while_no_node_answers(
     def fall_silent(progress: Progress) -> None:
         if progress.migration is not None and not silent:
             backend.world.stop_pacemaker_answers("no route to host")
-        if "no node answers" in progress.text:
+        if "no node is responding" in progress.text:
             silent.append(progress.text)
             assert backend.world.state.constraints
             asyncio.get_running_loop().call_later(0.5, backend.world.resume_pacemaker_answers)
 
     await confirm(plan, fall_silent)
-    assert silent == ["no node answers: no route to host"]
+    assert silent == ["no node is responding: no route to host"]
     assert found(backend, LIVE).node == target

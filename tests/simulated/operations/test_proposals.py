@@ -227,7 +227,7 @@ def copy_cache(backend: SimulatedBackend) -> None:
 @pytest.mark.parametrize(
     ("harm", "message"),
     [
-        (restart_cache, "cache was restarted without your consent"),
+        (restart_cache, "cache was restarted without your confirmation"),
         (copy_cache, "cache RUNS TWICE"),
     ],
 )
@@ -258,8 +258,8 @@ async def test_harm_to_a_bystander_does_not_hide_the_summary_of_an_evacuation(co
     proposal = await propose_evacuation(context, "charlie")
     meanwhile(context.backend, "standby", partial(restart_cache, context.backend))
     error = await failure_of(confirm_and_run(proposal))
-    assert error.what.startswith("charlie is in standby and empty: 3 moved live")
-    assert error.what.endswith("cache was restarted without your consent")
+    assert error.what.startswith("charlie is in standby and empty: 3 VMs moved live")
+    assert error.what.endswith("cache was restarted without your confirmation")
 
 
 async def test_a_stop_that_was_confirmed_at_the_same_time_is_no_surprise(context):
@@ -392,7 +392,7 @@ async def test_a_guest_whose_domain_has_vanished_is_not_taken_for_running(journa
     async with StillBackend(Cluster(vms=(vm,))) as backend:
         backend.writer = object()  # only so that it is not read-only
         operation = start_operation(backend, journal, lambda _: None)
-        with pytest.raises(WorkflowFailed, match=r"not known whether .* web1"):
+        with pytest.raises(WorkflowFailed, match=r"cannot tell whether .* web1"):
             async with operation as run, ClosingCheck(run, ()).watching():
                 backend._states.publish(Cluster(vms=(replace(vm, state=VMState.UNKNOWN),)))
 

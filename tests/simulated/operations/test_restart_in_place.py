@@ -116,6 +116,6 @@ async def test_only_the_pin_stays_whose_removal_would_restart_its_guest_again(cr
 
     proposal = await propose_restart(crowded, journal, ["web1", "web2"])
     error = await failure_of(confirm(proposal, lure))
-    assert "has left its constraint on web1 (" in str(error)
+    assert "has left a temporary constraint on web1 (" in str(error)
     assert left_behind(crowded) == ["cli-prefer-web1"]
     assert guest.boots == booted["web1"] + 1

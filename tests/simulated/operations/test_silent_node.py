@@ -38,7 +38,9 @@ async def test_operation_is_refused_if_no_node_answers_for_long(journal: Journal
         await backend.refresh()
         run = carry_out(evacuate, backend, "alpha", EvacuationWay.VM_BY_VM, journal)
         error = await failure_of(run)
-        assert isinstance(error, Refused) and "Pacemaker does not answer on any node" in str(error)
+        assert isinstance(error, Refused) and "Pacemaker is not responding on any node" in str(
+            error
+        )
         assert written(backend) == []
 
 

@@ -164,7 +164,7 @@ async def test_a_lost_node_fails_a_move_only_if_it_is_involved(context, node, fa
     proposal = await propose_move(context, ["gitlab"], "alpha")
     once(context.backend, lambda: place(context.backend, "gitlab") == "alpha", lose_node)
     if fails:
-        assert "without your consent" in (await failure_of(confirm_and_run(proposal))).what
+        assert "without your confirmation" in (await failure_of(confirm_and_run(proposal))).what
     else:
         assert "bravo was lost" in notes(await confirm_and_run(proposal))["web2"]
 
@@ -187,7 +187,7 @@ async def test_a_colleagues_restart_does_not_excuse_later_harm(context, event):
     proposal = await moves(context)
     at_first_write(context.backend, restart_twice)
     error = await failure_of(confirm_and_run(proposal))
-    assert "web2 was restarted without your consent" in error.what
+    assert "web2 was restarted without your confirmation" in error.what
 
 
 async def test_an_edit_by_the_operation_itself_is_not_put_down_to_a_colleague(context):
@@ -196,7 +196,7 @@ async def test_an_edit_by_the_operation_itself_is_not_put_down_to_a_colleague(co
         await run.allowing(["web2"]).change(command, Stage.PREPARING)
 
     error = await failure_of(confirm_and_run(replace(await moves(context), run=run)))
-    assert "web2 was restarted without your consent" in error.what
+    assert "web2 was restarted without your confirmation" in error.what
 
 
 def delete(vm):
@@ -284,7 +284,7 @@ async def test_a_latecomer_is_followed_and_counted(context):
     await confirm_and_run(await propose_move(context, ["web2"], "charlie"))
     reports = await confirm_and_run(proposal)
     assert any(each.vm == "web2" and each.migration for each in reports)
-    assert "web2" in notes(reports) and "4 moved live" in reports[-1].text
+    assert "web2" in notes(reports) and "4 VMs moved live" in reports[-1].text
 
 
 async def test_the_last_line_has_no_outdated_summary_if_the_copy_of_a_latecomer_fails(context):
@@ -297,7 +297,7 @@ async def test_the_last_line_has_no_outdated_summary_if_the_copy_of_a_latecomer_
     assert line.startswith(
         "charlie is online; web2 keeps running on charlie; the migration of web2"
     )
-    assert "is on it now" not in line
+    assert "has arrived there" not in line
 
 
 def back_up(backend, vm, for_s):
@@ -337,7 +337,7 @@ async def test_the_standby_waits_for_the_backup_of_a_latecomer(context):
     proposal = await evacuation(context)
     await confirm_and_run(await propose_move(context, ["web2"], "charlie"))
     back_up(context.backend, "web2", 90)
-    assert "4 moved live" in (await confirm_and_run(proposal))[-1].text
+    assert "4 VMs moved live" in (await confirm_and_run(proposal))[-1].text
 
 
 async def test_a_move_waits_for_the_backup_of_a_vm_that_moves_along(context):
@@ -354,6 +354,6 @@ async def test_an_endless_backup_keeps_only_its_own_vm_on_the_node(context):
     with pytest.raises(WorkflowFailed) as raised:
         await run_proposal(proposal, proposal.stakes.full_consent, lambda _: None)
     assert raised.value.what == (
-        "charlie is not in standby, and has build-7 on it; "
+        "charlie is not in standby and has build-7 on it; "
         "build-7 cannot migrate while a backup job is running"
     )

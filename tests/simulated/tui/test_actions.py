@@ -156,7 +156,7 @@ async def test_clearing_names_the_record_of_a_vmferry_that_was_just_killed(
     await backend.refresh()
     ClearAction(table.runner, table.board).begin(Selection(vm="web1", marked=frozenset(marked)))
     [said] = table.ui.said
-    assert "web1 has on-fail=block" in said and "repeat this after 20 s" in said
+    assert "web1 has on-fail=block" in said and "try again in 20 s" in said
 
 
 async def test_constraints_are_cleared_where_there_are_any(

@@ -17,7 +17,7 @@ from support.cli.scene import calm
 from tui.session.events import SessionEvents
 
 VM = "web1"
-ARRIVED = f"{VM} is on charlie"
+ARRIVED = f"{VM} is now running on charlie"
 
 
 @pytest.fixture
@@ -47,7 +47,7 @@ def told(session_events: SessionEvents) -> list[str]:
     return [event.text for event in session_events.log.events if event.text.startswith(ARRIVED)]
 
 
-DONE = Progress(VM, Stage.DONE, f"{ARRIVED} (live, nothing was restarted)")
+DONE = Progress(VM, Stage.DONE, f"{ARRIVED} (migrated live, without a restart)")
 
 
 async def test_somebody_elses_move_is_told_by_the_states(session_events: SessionEvents) -> None:

@@ -85,7 +85,7 @@ async def recover(backend: Backend, vm: str, journal: Journal) -> None:
         try:
             await carry_out(resume, backend, act)
         except WorkflowFailed as error:
-            assert "called off" in str(error) or "history was cleaned" in str(error), error
+            assert "move was cancelled" in str(error) or "history was cleaned" in str(error), error
 
 
 def foreign_move(lab: Lab, vm: str, node: str) -> None:

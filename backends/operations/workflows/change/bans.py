@@ -28,7 +28,7 @@ def plan_constraint(request: Request) -> Change | str:
     runs, or return why not."""
     vm = request.vm
     if (node := request.node or vm.node) is None:
-        return f"{vm.id} is not running: name the node"
+        return f"{vm.id} is not running, so you have to specify the node"
     plan = _plan_ban if request.kind is ChangeKind.BAN else _plan_preference
     reason = why_unmanaged(vm)
     if reason and (vm.orphan or _would_move(vm, request.kind, node)):
@@ -132,7 +132,7 @@ def plan_lift(request: Request) -> Change | str:
         return f"{vm.id} {has_not} {node or 'any node'}"
     lifted = found[0]
     if len(found) > 1 or lifted.node is None:
-        return f"name the node: `vmferry {lifted.kind} {vm.id} NODE --lift`"
+        return f"specify the node: `vmferry {lifted.kind} {vm.id} NODE --lift`"
     undo = (_step_to_set(lifted),) if is_in_force(cluster, lifted) else ()
     return Change(
         kind, (_step_to_lift(lifted),), undo, vm.id, vm.node or "", undo_until=parse_expiry(lifted)

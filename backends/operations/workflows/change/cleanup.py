@@ -24,11 +24,11 @@ def plan_cleanup(request: Request) -> Change | str:
     cluster, name = request.cluster, request.name
     nodes = list(dict.fromkeys(each.node for each in cluster.failures if each.resource == name))
     if not nodes:
-        return f"no failure of {name} is recorded"
+        return f"{name} has no recorded failures"
     lost = [node.name for node in cluster.nodes if node.name in nodes and node.state in LOST]
     nodes = [node for node in nodes if node not in lost]
     if not nodes:
-        return f"the failures on {all_of(lost)} stay until Pacemaker runs there again"
+        return f"the failures on {all_of(lost)} will remain until Pacemaker runs there again"
     if (vm := cluster.vm(name)) is not None:
         return _plan_vm_probes(
             cluster, ChangeKind.CLEANUP, vm, [*_list_former_hosts(cluster, vm, nodes), *nodes]

@@ -25,7 +25,7 @@ def plan_change(
     if (reason := why_unsupported(cluster)) is not None:
         return reason
     if cluster.stale_pacemaker() is not None:
-        return "Pacemaker does not answer on any node"
+        return "Pacemaker is not responding on any node"
     spec, request = SPECS[kind], Request(cluster, kind, name, node, lifetime_s)
     if spec.of_nodes:
         return _call_planner(spec.plan, request)
@@ -33,7 +33,7 @@ def plan_change(
         return (
             _call_planner(spec.plan_resource, request)
             if spec.plan_resource
-            else f"{name} runs no VM"
+            else f"{name} is not a VM"
         )
     if cluster.migration(name) is not None:
         return f"{name} is being migrated"

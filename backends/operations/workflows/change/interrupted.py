@@ -23,14 +23,14 @@ async def finish_change(run: Run, intent: ChangeIntent) -> None:
     was_recorded = _has_sent_temporary_setting(run, intent)
     if not entry.sent:
         entry.close("nothing was sent")
-        run.say(Stage.DONE, f"{name}: nothing had been sent")
+        run.say(Stage.DONE, f"no command had been sent for {name}")
     elif intent.kind == ChangeKind.POWER_OFF:
         # The power is not cut now, because the guest is shutting down.
         entry.close("being shut down")
         run.say(Stage.DONE, f"{name} was being shut down")
     elif was_recorded and not run.records:
         entry.close("nothing left to do")
-        run.say(Stage.DONE, f"{name}: nothing of it is left in the configuration")
+        run.say(Stage.DONE, f"no temporary settings are left on {name}")
     elif was_recorded and intent.kind == ChangeKind.RESTART and not list_halfway(run):
         # The start is not repeated, because a colleague may have stopped the VM since.
         await remove_pins(run)
@@ -62,7 +62,7 @@ async def finish_batch(run: Run, intent: BatchIntent) -> None:
     for change in intent.changes:
         if not is_reached(run.cluster, change.steps[-1].until, change.vm, ""):
             unmet.append(change.vm)
-    text = f"nothing is left to send for {messages.describe_batch(intent)}"
+    text = f"all commands for {messages.describe_batch(intent)} have been sent"
     if unmet:
         text += f", but {messages.describe_vms(run.cluster, unmet)}"
     run.say(Stage.DONE, text, partial=bool(unmet))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 
 from msgspec import Struct
 
@@ -22,7 +22,10 @@ class ChangeSpec(Struct, frozen=True, kw_only=True):
     doing: str
     """Such as `shutting down web1`."""
     done: str
-    """The last line after a success."""
+    """The last line after a success. `{1}` names the node of a ban or preference."""
+    title_with_node: str = ""
+    """Replaces `title` for a single ban or preference, whose node is `{1}`."""
+    doing_with_node: str = ""
     warning: str = ""
     """What the operator must know before anything else."""
     warning_for_several: str = ""
@@ -45,9 +48,26 @@ class ChangeSpec(Struct, frozen=True, kw_only=True):
         """Return whether the purpose of this change is to stop or restart a guest."""
         return bool(self.word)
 
+    def describe_title(self, name: str, steps: Sequence[Step]) -> str:
+        """Return the title of a single change with these steps."""
+        return (self.title_with_node or self.title).format(name, _find_node(steps))
+
+    def describe_doing(self, name: str, steps: Sequence[Step]) -> str:
+        """Say what a single change with these steps does."""
+        return (self.doing_with_node or self.doing).format(name, _find_node(steps))
+
+    def describe_done(self, name: str, steps: Sequence[Step]) -> str:
+        """Return the last line of a single change with these steps."""
+        return self.done.format(name, _find_node(steps))
+
+
+def _find_node(steps: Sequence[Step]) -> str:
+    """Return the node of the ban or preference that these steps set or remove."""
+    return (steps[-1].node if steps else "") or "the node"
+
 
 _NOBODY_WATCHES = (
-    "Pacemaker will no longer monitor {0}: after a failure it is neither started again nor moved "
+    "Pacemaker will no longer monitor {0}. If it fails, Pacemaker will not restart it or move it "
     "to another node."
 )
 _EXPIRED = "the constraint has expired"
@@ -65,13 +85,13 @@ SPECS: Mapping[ChangeKind, ChangeSpec] = {
         label="Shut down",
         title="Shut down {0}",
         doing="shutting down {0}",
-        done="{0} is shut down until somebody starts it",
+        done="{0} is shut down and will stay off until you start it",
         plan=vms.stop,
         plan_resource=resources.start_or_stop,
         opposite=ChangeKind.START,
         word="STOP",
         hazard="stop {0}",
-        warning_for_several="These guests stay off until somebody starts them.",
+        warning_for_several="These guests will stay off until you start them.",
         warning="This shuts down the guest of {0}. Pacemaker will not start it again.",
     ),
     ChangeKind.RESTART: ChangeSpec(
@@ -84,22 +104,22 @@ SPECS: Mapping[ChangeKind, ChangeSpec] = {
         word="REBOOT",
         hazard="restart {0}",
         warning_for_several="THIS REBOOTS THESE GUESTS. They may all be down at the same time.",
-        warning="THIS REBOOTS THE GUEST OF {0}: it is shut down, and started again.",
-        no_undo="anything restarted has lost its memory contents",
+        warning="THIS REBOOTS THE GUEST OF {0}: it will be shut down and started again.",
+        no_undo="a restart discards the contents of memory",
     ),
     ChangeKind.POWER_OFF: ChangeSpec(
         label="Power off",
         title="Power off {0}",
         doing="powering off {0}",
-        done="{0} is powered off until somebody starts it",
+        done="{0} is powered off and will stay off until you start it",
         plan=vms.power_off,
         opposite=ChangeKind.START,
         word="POWEROFF",
         hazard="power off {0}",
-        warning_for_several="THIS CUTS THE POWER TO {0}. Unsaved data is lost.",
+        warning_for_several="THIS CUTS THE POWER TO {0}. Unsaved data will be lost.",
         warning=(
-            "THIS CUTS THE POWER TO {0}, as if its plug were pulled: data its guest has not "
-            "written to disk is lost. Pacemaker does not start it again."
+            "THIS CUTS THE POWER TO {0}, like pulling the plug. Data that the guest has not "
+            "written to disk will be lost. Pacemaker will not start it again."
         ),
     ),
     ChangeKind.MAINTENANCE: ChangeSpec(
@@ -124,9 +144,9 @@ SPECS: Mapping[ChangeKind, ChangeSpec] = {
     ),
     ChangeKind.UNMANAGE: ChangeSpec(
         label="Unmanage",
-        title="Have Pacemaker stop managing {0}",
+        title="Stop Pacemaker from managing {0}",
         doing="making {0} unmanaged",
-        done="{0} is unmanaged",
+        done="{0} is now unmanaged",
         plan=vms.unmanage,
         plan_resource=resources.switch_management,
         opposite=ChangeKind.MANAGE,
@@ -140,7 +160,7 @@ SPECS: Mapping[ChangeKind, ChangeSpec] = {
         label="Manage again",
         title="Let Pacemaker manage {0} again",
         doing="letting Pacemaker manage {0}",
-        done="Pacemaker manages {0}",
+        done="Pacemaker is managing {0} again",
         plan=vms.manage,
         plan_resource=resources.switch_management,
         opposite=ChangeKind.UNMANAGE,
@@ -154,8 +174,8 @@ SPECS: Mapping[ChangeKind, ChangeSpec] = {
         of_nodes=True,
         opposite=ChangeKind.END_NODE_MAINTENANCE,
         warning=(
-            "Pacemaker will no longer monitor anything on {0}. The VMs there keep running; none "
-            "is moved away: to empty the node, evacuate it instead."
+            "Pacemaker will no longer monitor anything on {0}. Its VMs will keep running there. "
+            "To move them away, evacuate the node instead."
         ),
     ),
     ChangeKind.END_NODE_MAINTENANCE: ChangeSpec(
@@ -176,8 +196,8 @@ SPECS: Mapping[ChangeKind, ChangeSpec] = {
         of_nodes=True,
         opposite=ChangeKind.END_CLUSTER_MAINTENANCE,
         warning=(
-            "Pacemaker will no longer monitor anything: no VM is started again after a failure of "
-            "its guest or of its node."
+            "Pacemaker will no longer monitor anything. If a guest or a node fails, no VM will be "
+            "restarted."
         ),
     ),
     ChangeKind.END_CLUSTER_MAINTENANCE: ChangeSpec(
@@ -193,7 +213,7 @@ SPECS: Mapping[ChangeKind, ChangeSpec] = {
         label="Clean up failures",
         title="Clean up the failures of {0}",
         doing="cleaning up the failures of {0}",
-        done="the failures of {0} are cleaned up",
+        done="the failures of {0} have been cleaned up",
         plan=cleanup.plan_cleanup,
         plan_resource=cleanup.plan_cleanup,
         no_undo="Pacemaker forgets the failures",
@@ -209,17 +229,19 @@ SPECS: Mapping[ChangeKind, ChangeSpec] = {
     ),
     ChangeKind.PREFER: ChangeSpec(
         label="Prefer its node",
-        title="Let {0} prefer a node",
-        doing="letting {0} prefer a node",
-        done="{0} prefers the node",
+        title="Make {0} prefer a node",
+        doing="making {0} prefer a node",
+        title_with_node="Make {0} prefer {1}",
+        doing_with_node="making {0} prefer {1}",
+        done="{0} now prefers {1}",
         plan=bans.plan_constraint,
         opposite=ChangeKind.LIFT_PREFERENCE,
     ),
     ChangeKind.LIFT_PREFERENCE: ChangeSpec(
-        label="Lift the preference",
-        title="Lift the node preference of {0}",
-        doing="lifting the preference of {0}",
-        done="{0} no longer prefers the node",
+        label="Remove the preference",
+        title="Remove the node preference of {0}",
+        doing="removing the node preference of {0}",
+        done="{0} no longer prefers {1}",
         plan=bans.plan_lift,
         opposite=ChangeKind.PREFER,
         no_undo=_EXPIRED,
@@ -228,7 +250,9 @@ SPECS: Mapping[ChangeKind, ChangeSpec] = {
         label="Ban from its node",
         title="Ban {0} from a node",
         doing="banning {0} from a node",
-        done="{0} is banned from the node",
+        title_with_node="Ban {0} from {1}",
+        doing_with_node="banning {0} from {1}",
+        done="{0} is banned from {1}",
         plan=bans.plan_constraint,
         opposite=ChangeKind.LIFT_BAN,
     ),
@@ -236,22 +260,24 @@ SPECS: Mapping[ChangeKind, ChangeSpec] = {
         label="Confirm fencing",
         title="Confirm that {0} is powered off",
         doing="confirming the fencing of {0}",
-        done="{0} counts as fenced",
+        done="Pacemaker now treats {0} as fenced",
         plan=nodes.confirm_fencing,
         of_nodes=True,
         hazard="confirm that it has no power",
         warning=(
             "ONLY CONFIRM THIS IF YOU HAVE SEEN THAT {0} HAS NO POWER. Pacemaker may then start "
-            "its VMs elsewhere. If they still ran on {0}, two instances would write to the same "
+            "its VMs elsewhere. If they still run on {0}, two instances will write to the same "
             "disks and destroy them."
         ),
         no_undo="Pacemaker treats the node as fenced from then on",
     ),
     ChangeKind.LIFT_BAN: ChangeSpec(
-        label="Lift the ban",
-        title="Allow {0} on the node again",
-        doing="allowing {0} on the node again",
-        done="{0} may run on the node again",
+        label="Remove the ban",
+        title="Remove the ban on {0}",
+        doing="removing the ban on {0}",
+        title_with_node="Allow {0} on {1} again",
+        doing_with_node="allowing {0} on {1} again",
+        done="{0} may run on {1} again",
         plan=bans.plan_lift,
         opposite=ChangeKind.BAN,
         no_undo=_EXPIRED,
@@ -271,15 +297,17 @@ def warning_of(cluster: Cluster, change: Change) -> str:
     if change.kind is ChangeKind.LIFT_PREFERENCE and (home := find_restored_home(change.steps)):
         return f"This restores the earlier preference of {name} for {home}."
     if change.kind in (ChangeKind.BAN, ChangeKind.PREFER):
-        what = "is banned from" if change.kind is ChangeKind.BAN else "prefers"
+        what = "will be banned from" if change.kind is ChangeKind.BAN else "will prefer"
         text = f"{name} {what} {change.steps[-1].node}"
         if change.lifetime_s is None:
-            return f"{text} until that is lifted."
-        return f"{text} for {span_text(change.lifetime_s)}. Then Pacemaker may move it by itself."
+            return f"{text} until you remove the constraint."
+        return f"{text} for {span_text(change.lifetime_s)}. After that, Pacemaker may move it."
     if resource is None or not SPECS[change.kind].stops_guest:
         return SPECS[change.kind].warning.format(name)
     if resource.is_fence_device:
-        return f"While {name} is stopped, it fences no node: the VMs of a lost node may stay down."
+        return (
+            f"While {name} is stopped, it cannot fence, so the VMs of a failed node may stay down."
+        )
     return (
         f"This stops {name} on all nodes. Pacemaker first stops whatever depends on it through a "
         "constraint or a group. Any other guest that uses it loses access to it."

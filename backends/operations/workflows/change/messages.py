@@ -22,10 +22,10 @@ from backends.operations.workflows.change.kinds import SPECS, find_restored_home
 
 _UNTIL: dict[str, str] = {
     Outcome.PROBED: "has been checked by Pacemaker",
-    Outcome.AWAY: "has left the node",
-    Outcome.PREFERRED: "prefers the node",
-    Outcome.NOT_PREFERRED: "no longer prefers the node",
-    Outcome.ALLOWED: "may run on the node again",
+    Outcome.AWAY: "is banned from {0} and is not running there",
+    Outcome.PREFERRED: "prefers {0}",
+    Outcome.NOT_PREFERRED: "no longer prefers {0}",
+    Outcome.ALLOWED: "may run on {0} again",
 }
 """Where "is" and the word of the journal would not say it."""
 
@@ -41,7 +41,7 @@ def describe_wait(change: ChangeIntent, step: Step) -> str:
     name = change.vm or change.node
     if step.bystander is not None:
         name = step.bystander
-    state = _UNTIL.get(step.until, f"is {step.until}")
+    state = _UNTIL.get(step.until, f"is {step.until}").format(step.node or "the node")
     return f"waiting until {name or 'the cluster'} {state}"
 
 
@@ -57,7 +57,8 @@ def describe_success(cluster: Cluster, intent: AnyChangeIntent) -> str:
         return f"finished {describe_batch(intent)}"
     if intent.kind == ChangeKind.LIFT_PREFERENCE and (home := find_restored_home(intent.steps)):
         return f"{intent.vm} prefers {home} again"
-    done = SPECS[ChangeKind(intent.kind)].done.format(intent.vm or intent.node)
+    name = intent.vm or intent.node or ""
+    done = SPECS[ChangeKind(intent.kind)].describe_done(name, intent.steps)
     still_failed_on = {each.node for each in cluster.failures if each.resource == intent.vm}
     if intent.kind == ChangeKind.CLEANUP and still_failed_on:
         return f"{done}, except on {all_of(sorted(still_failed_on))}"
@@ -100,7 +101,7 @@ def explain_partial_batch(
     """Return the error for a batch in which only the `proven` changes have taken effect."""
     failed = [each.vm for each in changes if each not in proven]
     return WorkflowFailed(
-        f"{describe_batch(intent)} worked for {len(proven)} of {len(changes)}; "
+        f"{describe_batch(intent)} succeeded for {len(proven)} of {len(changes)}; "
         f"{describe_vms(cluster, failed)}",
         fix=f"`vmferry why {failed[0]}` shows the cause",
     )
@@ -160,7 +161,7 @@ def describe_state(cluster: Cluster, intent: ChangeIntent) -> str:
     if vm is not None:
         return standing_text(vm)
     if node is None:
-        return "nothing else is known"
+        return "its state is unknown"
     return f"{node.name} is {node_state_text(node.state)}"
 
 

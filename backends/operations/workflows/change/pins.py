@@ -118,7 +118,7 @@ async def _remove_when_settled(run: Run, pins: Sequence[Pin]) -> None:
             entry.close("its constraint stays")
         removals = (f"`{advise_on_move_constraint(run.cluster, vm)}`" for vm in left)
         raise WorkflowFailed(
-            f"the restart has left its constraint on {all_of(left)} ({reason})",
+            f"the restart has left a temporary constraint on {all_of(left)} ({reason})",
             fix=f"to see what would happen without it, run {all_of(removals)}",
         )
 

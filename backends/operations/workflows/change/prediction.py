@@ -157,7 +157,7 @@ def _why_no_move(vm: VM, node: str, own: Sequence[Action]) -> str | None:
     if any(action.target == node and not action.is_blocked for action in own):
         return None
     return (
-        f"Pacemaker would not move {vm.id} there: `vmferry move {vm.id} {node} --dry-run` says why"
+        f"Pacemaker would not move {vm.id} there: `vmferry move {vm.id} {node} --dry-run` shows why"
     )
 
 

@@ -57,7 +57,7 @@ async def _warn_of_shortages(draft: Proposal[Change]) -> list[str]:
     rows = [Row(vm, Fate.STARTS, target=node) for vm, node in starts.items()]
     memory, _ = fit_rows(backend.cluster, rows, await read_sizes(backend, starts), ())
     shortage = describe_shortages(memory, "overfills")
-    return [f"this start {shortage}"] if shortage else []
+    return [f"starting it {shortage}"] if shortage else []
 
 
 async def draft_change(context: Context, change: Change | str) -> Proposal[Change]:
@@ -78,9 +78,9 @@ async def draft_change(context: Context, change: Change | str) -> Proposal[Chang
         run=_run_change,
         goal=partial(list_unmet, change, predicted.actions),
         name=change.name or "cluster",
-        title=spec.title.format(change.name),
-        label=spec.title.format(change.name),
-        doing=spec.doing.format(change.name),
+        title=spec.describe_title(change.name, change.steps),
+        label=spec.describe_title(change.name, change.steps),
+        doing=spec.describe_doing(change.name, change.steps),
         work=Work(
             commands=with_history_cleared(commands, cluster, predicted.actions),
             actions=predicted.actions,
@@ -112,7 +112,7 @@ def _describe_effects(
         yield Remark(warning, Level.HARM if spec.hazard else Level.CAUTION)
     lacks_quorum = change.kind is ChangeKind.CONFIRM_FENCING and is_halted(cluster)
     if lacks_quorum:
-        yield Remark("Its VMs stay down until the cluster has quorum again.", Level.CAUTION)
+        yield Remark("Its VMs will stay down until the cluster has quorum again.", Level.CAUTION)
     if spec.stops_guest:
         actions = drop_reasons(actions, [change.vm])
     if actions or not lacks_quorum:
@@ -155,14 +155,20 @@ def plan_undo(cluster: Cluster, intent: ChangeIntent, past: PastAction) -> PastA
     if isinstance(planned, str):
         return replace(past, why_not=planned)
     if planned.replaces:
-        return replace(past, why_not=f"{planned.replaces[0]} has been set since")
+        return replace(past, why_not=f"{planned.replaces[0]} has been set since then")
     undo = replace(planned, steps=intent.undo, undoes=intent.at, lifetime_s=left_s)
     return replace(past, change=undo)
 
 
+def _describe_change(intent: ChangeIntent) -> str:
+    """Say what this journal entry does, as in "banning web1 from bravo"."""
+    name = intent.vm or intent.node or ""
+    return SPECS[ChangeKind(intent.kind)].describe_doing(name, intent.steps)
+
+
 CHANGE = OperationSpec(
     ChangeIntent,
-    lambda intent: SPECS[ChangeKind(intent.kind)].doing.format(intent.vm or intent.node),
+    _describe_change,
     finish_change,
     undo=plan_undo,
 )

@@ -116,15 +116,15 @@ def _plan_target_role(cluster: Cluster, kind: ChangeKind, resource: Resource) ->
     """Plan the change of a resource's own `target-role`, without regard to its members."""
     name, before = resource.id, resource.own_target_role
     if resource.maintenance or not resource.managed:
-        return f"Pacemaker neither starts nor stops {name}: it is unmanaged, or in maintenance mode"
+        return f"{name} is unmanaged or in maintenance mode, so Pacemaker will not start or stop it"
     restore = resource_commands.restore_meta(name, ROLE, before)
     if kind is ChangeKind.START:
         if not is_stopped_role(before):
-            return f"{name} has no target-role=Stopped of its own"
+            return f"{name} does not have target-role=Stopped set on it"
         start = Step(resource_commands.delete_meta(name, ROLE), Outcome.RUNNING)
         return Change(kind, (start,), (Step(restore, Outcome.STOPPED),), name)
     if is_stopped_role(before) or not any(are_active(cluster, resource)):
-        return f"{name} is stopped"
+        return f"{name} is already stopped"
     stop = Step(resource_commands.set_meta(name, ROLE, "Stopped"), Outcome.STOPPED)
     again = Step(restore, Outcome.RUNNING)
     if kind is ChangeKind.RESTART:
@@ -144,7 +144,7 @@ def _plan_maintenance(kind: ChangeKind, resource: Resource) -> Change | str:
     if not resource.maintenance:
         return f"{name} is not in maintenance mode"
     if before is None:
-        return f"{name} is in maintenance mode because of its group or the defaults: end it there"
+        return f"{name} inherits maintenance mode from its group or the defaults. End it there"
     end = Step(resource_commands.restore_maintenance(name, None), Outcome.OUT_OF_MAINTENANCE)
     return Change(kind, (end,), (Step(restore, Outcome.IN_MAINTENANCE),), name)
 
@@ -159,6 +159,6 @@ def _plan_management(kind: ChangeKind, resource: Resource) -> Change | str:
         begin = Step(resource_commands.set_meta(name, MANAGED, "false"), Outcome.UNMANAGED)
         return Change(kind, (begin,), (Step(restore, Outcome.MANAGED),), name)
     if not is_false(before):
-        return f"{name} has no is-managed=false of its own"
+        return f"{name} does not have is-managed=false set on it"
     end = Step(resource_commands.delete_meta(name, MANAGED), Outcome.MANAGED)
     return Change(kind, (end,), (Step(restore, Outcome.UNMANAGED),), name)

@@ -338,8 +338,8 @@ async def _require_next_try(run: Run, intent: ChangeIntent, earlier: Collection[
         if own.isdisjoint(planned) and not await run_in_thread(is_relevant_change, before, after):
             run.entry.close("not proven")
             raise WorkflowFailed(
-                f"{name} could not be started on {all_of(nodes)}, and Pacemaker tries no more",
-                fix=f"fix that error; then `vmferry cleanup {name}` lets it try again",
+                f"{name} could not be started on {all_of(nodes)}, and Pacemaker has given up",
+                fix=f"fix the error, then run `vmferry cleanup {name}` to let Pacemaker try again",
             )
 
 

@@ -50,7 +50,7 @@ def why_start_is_futile(cluster: Cluster, vm: VM, errors: Errors) -> str:
     cause = why_down(cluster, vm, sorted(failures, key=lambda each: each.at or 0), errors)
     if not cause.reason:
         return f"target-role is not what keeps {vm.id} stopped: see `vmferry why {vm.id}`"
-    return f"{vm.id} is already meant to run, but {tell_cause(cause)}"
+    return f"{vm.id} is already set to run, but {tell_cause(cause)}"
 
 
 def stop(request: Request) -> Change | str:
@@ -103,7 +103,7 @@ def end_maintenance(request: Request) -> Change | str:
     if not vm.maintenance:
         return f"{vm.id} is not in maintenance mode"
     if vm.own_maintenance is None:
-        return f"{vm.id} is in maintenance mode because of its group or the defaults: end it there"
+        return f"{vm.id} inherits maintenance mode from its group or the defaults. End it there"
     end = Step(resource_commands.restore_maintenance(vm.id, None), Outcome.OUT_OF_MAINTENANCE)
     undo = Step(restore_meta(vm.id, MAINTENANCE, vm.own_maintenance), Outcome.IN_MAINTENANCE)
     return request.change_vm(end, undo=undo)
@@ -125,7 +125,7 @@ def manage(request: Request) -> Change | str:
     if vm.managed:
         return f"{vm.id} is already managed"
     if vm.own_managed is None:
-        return f"{vm.id} has no is-managed=false of its own"
+        return f"{vm.id} does not have is-managed=false set on it"
     undo = Step(restore_meta(vm.id, MANAGED, vm.own_managed), Outcome.UNMANAGED)
     return request.change_vm(
         Step(resource_commands.delete_meta(vm.id, MANAGED), Outcome.MANAGED), undo=undo
@@ -157,5 +157,5 @@ def why_unmanaged(vm: VM) -> str | None:
     if vm.orphan:
         return f"{vm.id} is no longer in the configuration"
     if vm.maintenance:
-        return f"{vm.id} is in maintenance mode: Pacemaker neither starts nor stops it"
-    return None if vm.managed else f"{vm.id} is unmanaged: Pacemaker neither starts nor stops it"
+        return f"{vm.id} is in maintenance mode, so Pacemaker will not start or stop it"
+    return None if vm.managed else f"{vm.id} is unmanaged, so Pacemaker will not start or stop it"

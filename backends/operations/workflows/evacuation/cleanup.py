@@ -103,7 +103,7 @@ async def _remove_constraints(run: Run, intent: EvacuationIntent, vms: Collectio
         )
     except Refused as error:
         if len(vms) == 1:
-            text = f"the constraint of {', '.join(vms)} remains: {error.what}"
+            text = f"the constraint of {', '.join(vms)} was not removed: {error.what}"
             run.say(Stage.CLEARING, text, is_note=True)
         return True
     return False

@@ -45,7 +45,7 @@ async def require_safe_departure(run: Run, intent: EvacuationIntent) -> None:
     others = {vm.id for vm in run.cluster.vms} - pinned
     actions = await _predict_standby(run, intent.node)
     if warnings := await warn_of_stopped_storage(run.backend, actions, others):
-        raise Refused(warnings[0], fix="repeat the command, and check the new plan")
+        raise Refused(warnings[0], fix="run the command again and review the new plan")
 
 
 def _list_unforeseen(run: Run, intent: EvacuationIntent) -> list[VM]:

@@ -172,4 +172,7 @@ def describe_pins(run: Run) -> list[str]:
     constraints still keep in place, if any."""
     if not (vms := [*find_pins(run)]):
         return []
-    return [f"constraints keep {some_of(vms)} in place until a full evacuation or `vmferry clear`"]
+    return [
+        f"constraints keep {some_of(vms)} in place until you complete the evacuation or run "
+        "`vmferry clear`"
+    ]

@@ -286,7 +286,7 @@ def list_active_resources(cluster: Cluster, node: str) -> tuple[Resource, ...]:
 def describe_leftovers(cluster: Cluster, name: str) -> Iterator[str]:
     """Describe what keeps a node from being empty, besides its VMs."""
     for resource in list_active_resources(cluster, name):
-        state = "has failed, and is" if resource.failed else "is"
+        state = "has failed and is" if resource.failed else "is"
         yield f"{resource.id} {state} still active on {name}"
     yield from describe_strays(cluster, name)
 
@@ -296,7 +296,7 @@ def describe_strays(cluster: Cluster, name: str) -> Iterator[str]:
     them."""
     node = cluster.node(name)
     for domain in node.unmanaged_domains if node else ():
-        yield f"{domain.name} runs on {name}, and Pacemaker does not manage it"
+        yield f"{domain.name} is running on {name}, but Pacemaker does not manage it"
     yield from (describe_sighting(vm) for vm in cluster.vms if name in vm.found_on)
 
 
@@ -341,8 +341,8 @@ def _warn_of_failing_stops(cluster: Cluster, node: str) -> Iterator[str]:
     guest, and its stop operation fails."""
     if (down := why_no_libvirt(cluster, node)) is not None:
         fenced = cluster.fencing_enabled is not False
-        end = f"fences {node}, with all its guests" if fenced else "leaves them blocked there"
-        yield f"{down}: if Pacemaker cannot shut the guests down either, it {end}"
+        end = f"fence {node} with all its guests" if fenced else "leave them blocked there"
+        yield f"{down}: if Pacemaker cannot shut the guests down either, it will {end}"
 
 
 def with_misfits(plan: EvacuationPlan, misfits: Collection[str]) -> EvacuationPlan:
@@ -433,7 +433,7 @@ def _why_left_in_place(vm: VM) -> str:
 def _predict_failed_migration(vm: VM, failure: str) -> tuple[Outcome, str]:
     """Return what becomes of a VM whose migration is expected to fail, and the explanation."""
     if vm.migrate_to_on_fail == "block":
-        why = f"its migration would fail, and it would stay there, blocked: {failure}"
+        why = f"its migration would fail and leave it blocked on this node: {failure}"
         return Outcome.STAY, why
     return Outcome.REBOOT, f"its migration would fail: {failure}"
 

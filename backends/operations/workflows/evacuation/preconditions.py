@@ -18,9 +18,9 @@ from backends.operations.workflows.evacuation.plan import (
 
 _NOT_NOW = {
     NodeState.STANDBY: "it is already in standby",
-    NodeState.MAINTENANCE: "it is in maintenance mode: Pacemaker moves nothing from there",
+    NodeState.MAINTENANCE: "it is in maintenance mode, so Pacemaker will not move its VMs",
     NodeState.PENDING: "it is still joining the cluster",
-    NodeState.UNCLEAN: "it is unclean: it will be fenced",
+    NodeState.UNCLEAN: "it is unclean and will be fenced",
     NodeState.OFFLINE: "it is offline",
 }
 
@@ -31,7 +31,7 @@ async def wait_until_plannable(
     """Wait until the migrations from or to the node have ended, so that it is known which VMs have
     to be evacuated."""
     if vms := list_migrating(backend.cluster, node):
-        say(f"waiting for the migration of {all_of(vms)}")
+        say(f"waiting for the migration of {all_of(vms)} to finish")
         await Waiter(backend).until(
             lambda now: not list_migrating(now, node), within_s=STUCK_AFTER_S, idle=True
         )
@@ -51,7 +51,7 @@ def why_cannot_evacuate(cluster: Cluster, name: str) -> str | None:
     if reason := find_lasting_objection(cluster, name):
         return reason
     if vms := list_migrating(cluster, name):
-        return f"{vms[0]} is being migrated from or to it: wait until that has ended"
+        return f"{vms[0]} is being migrated to or from this node. Wait until it has finished"
     return None
 
 
@@ -61,13 +61,13 @@ def find_lasting_objection(cluster: Cluster, name: str) -> str | None:
     if (reason := why_unsupported(cluster)) is not None:
         return reason
     if cluster.stale_pacemaker() is not None:
-        return "Pacemaker does not answer on any node"
+        return "Pacemaker is not responding on any node"
     if (lost := why_no_move(cluster, list_vms_on(cluster, name))) is not None:
         return lost
     if cluster.maintenance:
         return "the cluster is in maintenance mode"
     if (never := why_cannot_host(cluster, name)) is not None:
-        return f"{never}: there is no VM to move away"
+        return f"{never}: there is nothing to evacuate"
     if node.state is NodeState.STANDBY and (vms := [vm.id for vm in list_vms_on(cluster, name)]):
         return (
             f"it is already in standby, but Pacemaker has not moved {all_of(vms)}: "

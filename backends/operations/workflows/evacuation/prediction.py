@@ -183,7 +183,7 @@ async def _leave_behind(
         if why := why_harmful(backend.cluster, actions):
             return why
         along = sorted(staying.keys() & {each.resource for each in actions})
-        return f"its move would take {all_of(along)} along" if along else None
+        return f"moving it would also move {all_of(along)}" if along else None
 
     targets = {move.vm: move.node for move in plan.moves if move.vm not in staying}
     planner = MovePlanner(backend, [constraint_commands.pin(plan.pins)] if plan.pins else [])

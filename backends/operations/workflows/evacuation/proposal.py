@@ -137,7 +137,7 @@ async def _propose_with_fallback(
         remark = Remark(f"a complete evacuation {short}", Level.CAUTION)
         fallback = fallback.with_effects(remark)
     if proposal.refusal is not None and fallback.refusal is None:
-        fallback = fallback.with_leading_warnings(f"a standby is refused: {proposal.refusal}")
+        fallback = fallback.with_leading_warnings(f"standby was refused: {proposal.refusal}")
     return replace(proposal, fallback=fallback)
 
 
@@ -155,7 +155,7 @@ def _why_stay_up(node: str, shutdown: Shutdown) -> str | None:
     if reasons:
         return f"do not reboot {node} or power it off, because {reasons}"
     if questions := ", and ".join(shutdown.unchecked):
-        return f"do not reboot {node} or power it off before you have checked {questions}"
+        return f"do not reboot {node} or power it off until you have checked {questions}"
     return None
 
 
@@ -281,7 +281,7 @@ def _list_rows(
             would = f"restart it on {target or 'another node'}"
             if outcome is Outcome.STOP:
                 would = "stop it"
-            why = f"{row.why}; a standby would {would}"
+            why = f"{row.why}; standby would {would}"
             yield Row(each.vm, Fate.STAYS, source, why=why, is_fixable=outcome is Outcome.REBOOT)
 
 
@@ -294,16 +294,16 @@ def _list_effects(
     count = sum(not each.is_elsewhere for each in plan.vms)
     yield Remark(f"{count} VM{'s' * (count != 1)} on {node}: {_describe_method(plan, way)}")
     if not is_whole:
-        unless = f"unless you confirm the stop of {some_of(stopped)}"
-        when = "while VMs stay on it" if plan.forbidding_standby(way) else unless
-        yield Remark(f"{node} is not put into standby {when}", Level.CAUTION)
+        unless = f"unless you agree to shut down {some_of(stopped)}"
+        when = "while VMs remain on it" if plan.forbidding_standby(way) else unless
+        yield Remark(f"{node} will not be put into standby {when}", Level.CAUTION)
     for advice in plan.list_advice(way):
         yield Remark(advice, Level.CAUTION)
     if plan.pins:
-        until = "meanwhile" if is_whole else f"until {node} is fully evacuated"
+        until = "during the evacuation" if is_whole else f"until {node} is fully evacuated"
         yield Remark(f"constraints keep {some_of([*plan.pins])} in place {until}")
     for action in plan.side_effects(way, standby=is_whole):
-        onto = ", onto the node that is being emptied" if action.target == node else ""
+        onto = ", onto the node that is being evacuated" if action.target == node else ""
         level = Level.CAUTION if cluster.vm(action.resource) else Level.PLAIN
         yield Remark(f"also: {action}{onto}", level)
 
@@ -314,7 +314,7 @@ def _describe_method(plan: EvacuationPlan, way: EvacuationWay) -> str:
         return "Pacemaker moves all VMs at once"
     if not plan.moves:
         is_any_live = any(each.fate(way) is Outcome.LIVE for each in plan.vms)
-        return "the standby moves them" if is_any_live else "none moves live"
+        return "standby will move them" if is_any_live else "none can move live"
     several_can_share = sum(not each.alone for each in plan.vms) > 1
     if several_can_share and plan.at_once > 1:
         return f"live moves, up to {plan.at_once} at once"
@@ -326,7 +326,7 @@ def _describe_load(load: Memory) -> str:
     pages = " of huge pages" if load.huge_pages else ""
     needed = f"{load.node}: {bytes_text(load.added)}{pages} needed"
     if load.free is None:
-        return f"{needed}; how much is free is not known"
+        return f"{needed}, free memory unknown"
     return f"{needed}, {bytes_text(load.free)} free"
 
 
@@ -377,7 +377,10 @@ async def _advise_on_shutdown(context: Context, node: str) -> str | None:
     if advice := _why_stay_up(node, shutdown):
         return advice
     if shutdown.waits_for_all:
-        return "while it is off, the rest must not restart: it would get no quorum (wait_for_all)"
+        return (
+            f"do not restart the other nodes while {node} is off, because they would not regain "
+            "quorum (wait_for_all)"
+        )
     return None
 
 

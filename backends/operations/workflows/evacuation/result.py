@@ -12,6 +12,7 @@ from backends.analysis.states import has_vanished, immovable_text, standing_text
 from backends.journal.intents import EvacuationIntent, Evacuee
 from backends.model.cluster import LOST, VM, Cluster
 from backends.model.errors import VmferryError, WorkflowFailed
+from backends.model.text import all_of
 from backends.operations.outcome import Outcome, describe_news, list_places
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
@@ -61,11 +62,16 @@ async def finish_partial(run: Run, intent: EvacuationIntent, stays: str) -> None
             continue
         if node not in (vm.node, *vm.nodes):
             gone[vm.id] = evacuee.target
-    constraints = "; ".join((describe_kept(cluster, gone), *describe_pins(run)))
-    state = "NOT empty, and" if list_vms_on(cluster, node) else "empty, but"
+    pins = "".join(f". Location {each}" for each in describe_pins(run))
+    state = "NOT empty and" if list_vms_on(cluster, node) else "empty but"
     run.entry.close(f"left behind: {stays}")
-    text = f"{node} is {state} not in standby. {len(gone)} moved live; {stays}{constraints}"
+    text = f"{node} is {state} not in standby. {_count_migrated(len(gone))}. {stays}"
+    text += describe_kept(cluster, gone) + pins
     run.say(Stage.DONE, text, partial=True)
+
+
+def _count_migrated(count: int) -> str:
+    return f"{count} VM{'s' * (count != 1)} moved live"
 
 
 async def give_up(run: Run, intent: EvacuationIntent, cause: VmferryError) -> NoReturn:
@@ -77,13 +83,13 @@ async def give_up(run: Run, intent: EvacuationIntent, cause: VmferryError) -> No
     node, cluster = intent.node, run.cluster
     held = list_constrained_vms(run, intent)
     staying = ", ".join(vm.id for vm in list_vms_on(cluster, node))
-    state = f"{_describe_standby(cluster, node)}, and has {staying or 'nothing'} on it"
+    state = f"{_describe_standby(cluster, node)} and has {staying or 'nothing'} on it"
     fixes = [cause.fix] if cause.fix else []
     fixes += describe_pins(run)
     if held:
         fixes.append(
             f"the constraints of {', '.join(held)} remain, because these VMs would return "
-            "without them. To remove them: vmferry clear VM"
+            "without them. To remove them, run `vmferry clear VM`"
         )
     why = f"before that, {cause.text}" if describe_news(places, cluster) else cause.text
     raise WorkflowFailed(f"{state}; {why}", where=node, fix="; ".join(fixes) or None)
@@ -108,7 +114,7 @@ class _Tally:
         """Count a VM that had to leave `node` as migrated, restarted, stopped, or a problem.
         `was_rebooted`: the supervisor saw a restart."""
         if node in vm.nodes or vm.node == node:
-            self.problems.append(f"{vm.id} stays on it ({_name_state(vm)})")
+            self.problems.append(f"{vm.id} is still there ({_name_state(vm)})")
         elif vm.node is None:
             self._add_stopped_vm(evacuee, vm)
         elif evacuee.reboot and (was_rebooted or was_started(evacuee.calls, vm)):
@@ -133,7 +139,7 @@ class _Tally:
         """Say how many VMs have migrated, and which were restarted or stopped."""
         results = []
         if self.moved or not (self.restarted or self.stopped):
-            results.append(f"{len(self.moved)} moved live")
+            results.append(_count_migrated(len(self.moved)))
         if self.restarted:
             results.append(f"{', '.join(self.restarted)} restarted, as confirmed")
         if self.stopped:
@@ -150,7 +156,7 @@ def _describe_loose_ends(run: Run, intent: EvacuationIntent) -> Iterator[str]:
     planned = {evacuee.vm for evacuee in intent.evacuees}
     for vm in list_vms_on(cluster, node):
         if vm.id not in planned:
-            yield f"{vm.id} is on it now ({_name_state(vm)})"
+            yield f"{vm.id} has arrived there ({_name_state(vm)})"
     for name in list_constrained_vms(run, intent):
         yield f"the constraint of {name} remains"
     for record in run.records:
@@ -160,7 +166,7 @@ def _describe_loose_ends(run: Run, intent: EvacuationIntent) -> Iterator[str]:
     yield from describe_leftovers(cluster, node)
     known = cluster.node(node)
     if known is not None and known.state in LOST:
-        yield f"{node} was lost or fenced meanwhile"
+        yield f"{node} was lost or fenced during the evacuation"
 
 
 def _describe_standby(cluster: Cluster, name: str) -> str:
@@ -181,7 +187,7 @@ def list_unmet(node: str, cluster: Cluster) -> Iterator[str]:
 def _name_state(vm: VM) -> str:
     """Return the VM's state in a few words, or why Pacemaker leaves it alone."""
     state = immovable_text(vm) or vm.state.value
-    return f"{state}, and its guest no longer runs" if has_vanished(vm) else state
+    return f"{state}, and its guest is no longer running" if has_vanished(vm) else state
 
 
 def list_still_on_node(
@@ -195,13 +201,13 @@ def list_still_on_node(
 
 def describe_remaining(node: str, staying: Sequence[EvacuatedVM]) -> str:
     """Say which VMs stay on the node, and why."""
-    return "; ".join(f"{each.vm} stays on {node}: {each.why}" for each in staying)
+    return ". ".join(f"{each.vm} stays on {node}: {each.why}" for each in staying)
 
 
 def describe_stopped_queue(cluster: Cluster, node: str) -> str:
     """Say which VMs are on the node after the operator has stopped the queue."""
     here = ", ".join(vm.id for vm in list_vms_on(cluster, node))
-    return f"{STOPPED}, with {here or 'nothing'} on {node}"
+    return f"The evacuation was {STOPPED}, with {here or 'nothing'} left on {node}"
 
 
 def describe_kept(cluster: Cluster, targets: Mapping[str, str]) -> str:
@@ -211,5 +217,5 @@ def describe_kept(cluster: Cluster, targets: Mapping[str, str]) -> str:
         vm.id for vm in cluster.vms if vm.id in targets and has_move_constraint(vm, targets[vm.id])
     ]
     if len(held) > 1:
-        return f"; the constraints of {', '.join(held)} remain, so that they do not move back"
-    return f"; the constraint of {held[0]} remains, so that it does not move back" if held else ""
+        return f". {all_of(held)} keep their constraints so that they do not move back"
+    return f". {held[0]} keeps its constraint so that it does not move back" if held else ""

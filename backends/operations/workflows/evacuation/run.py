@@ -108,7 +108,7 @@ class Evacuation:
             raise Refused(describe_remaining(plan.node, forbidding), where=plan.node)
         stopped = plan.interrupted(way)
         if stopped and not self._allow_reboot:
-            raise Refused(f"a standby would stop {', '.join(stopped)}", where=plan.node)
+            raise Refused(f"standby would stop {', '.join(stopped)}", where=plan.node)
 
     def _list_evacuees(self, cluster: Cluster) -> tuple[Evacuee, ...]:
         """Return the VMs for the journal: those of the plan, and those that still have a location
@@ -180,10 +180,10 @@ class Evacuation:
             for vm in list_vms_on(cluster, node):
                 if vm.id not in residents:
                     reasons.append(f"{vm.id} has migrated onto {node} to make room")
-            return "; ".join(reasons)
+            return ". ".join(reasons)
 
         if unconfirmed := [each.vm for each in staying if each.vm in late_stops]:
-            return f"a complete evacuation would stop {all_of(unconfirmed)}"
+            return f"A complete evacuation would stop {all_of(unconfirmed)}"
         return None
 
     async def _move_restarted(self, queue: MoveQueue) -> None:
@@ -205,7 +205,9 @@ class Evacuation:
                 intent = replace(intent, evacuees=(*intent.evacuees, *latecomers))
                 moves = []
                 for each in latecomers:
-                    text = f"{each.vm} has come to {intent.node} since the plan, and leaves too"
+                    text = (
+                        f"{each.vm} arrived on {intent.node} after planning and will be moved too"
+                    )
                     run.report(note(each.vm, text))
                     moves.append(Move(each.vm, each.target or "", VerdictKind.RETURNS, keep=True))
                 await MoveQueue(run.backend, moves, limit=1).run(self._run)
@@ -261,7 +263,7 @@ async def finish_evacuation(run: Run, intent: EvacuationIntent) -> None:
         await remove_pins(run, may_migrate=True)
     if not has_any_vm_left(run, intent) and not find_pins(run):
         run.entry.close("nothing had moved")
-        run.say(Stage.DONE, f"{intent.node}: no VM had moved, nothing is left to do")
+        run.say(Stage.DONE, f"no VM had left {intent.node} yet, so there is nothing to finish")
     else:
         await give_up(run, intent, WorkflowFailed("the evacuation ended early"))
 

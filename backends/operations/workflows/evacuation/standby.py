@@ -68,7 +68,7 @@ async def enter_standby(
             await asyncio.sleep(ASK_EVERY_S)
     latecomers = _list_latecomers(before, intent, actions)
     for each in latecomers:
-        text = f"{each.vm} has come to {intent.node} since the plan, and leaves with the standby"
+        text = f"{each.vm} arrived on {intent.node} after planning, and standby will move it too"
         run.report(note(each.vm, text))
     planned = [_ignore_earlier_restart(before, each) for each in intent.evacuees]
     return replace(intent, evacuees=(*planned, *latecomers))
@@ -114,7 +114,7 @@ async def follow_departures(run: Run, intent: EvacuationIntent) -> list[Outcome]
         names = [r.id for r in active if r.managed and not (r.blocked or r.maintenance)]
         if names and said != some_of(names):
             said = some_of(names)
-            run.say(Stage.FOLLOWING, f"waiting for the stop of {said}")
+            run.say(Stage.FOLLOWING, f"waiting for {said} to stop")
         return not names and (known is None or known.standby)
 
     if all(each.end is not MoveOutcome.IGNORED for each in outcomes):

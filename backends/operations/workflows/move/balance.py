@@ -36,8 +36,8 @@ async def propose_balance(context: Context) -> MoveProposal | NoBalance:
         hosts = [node for node in cluster.nodes if node.can_host]
         unknown = [node.name for node in hosts if free_memory_bytes(node) is None]
         if unknown:
-            raise Refused(f"the free memory of {all_of(unknown)} is not known")
-        return NoBalance("the nodes are balanced well enough")
+            raise Refused(f"the free memory of {all_of(unknown)} is unknown")
+        return NoBalance("the nodes are already well balanced")
     context = await with_report(context)
     verdicts, obstacles = await plan_balance(context)
     if not verdicts:

@@ -81,7 +81,7 @@ def require_no_record(cluster: Cluster, name: str) -> None:
         silence = span_text(ABANDONED_AFTER_S)
         raise Refused(
             describe_record(record),
-            fix=f"if that vmferry was killed, repeat this after {silence}; nothing was changed",
+            fix=f"if that vmferry was killed, try again in {silence}; nothing was changed",
         )
 
 
@@ -116,7 +116,9 @@ async def _draft_without_recovery(context: Context, name: str) -> Proposal[Lefto
     vm, abandoned = require_vm(cluster, name), find_abandoned(cluster, name)
     own = (each for each in abandoned if name in (each.resource, each.cause))
     if any(needs_recovery(cluster, each) for each in own):
-        raise Refused(f"{name} could be stopped without a recovery, so clear it separately")
+        raise Refused(
+            f"{name} has to be recovered first, or it could be stopped. Clear it separately"
+        )
     if not (vm.constraints or abandoned):
         raise Refused(f"{name} has no ban or preference")
     return await _draft_clear(context, name, vm, abandoned)
@@ -145,7 +147,7 @@ async def _draft_clear(
         deliberate = tuple(_warn_of_deliberate(vm))
         effects += _describe_constraints(context, vm)
         effects += [Remark(each.text, Level.CAUTION) for each in confined_by_bans(cluster, [vm])]
-    what = "leftovers" if abandoned else "constraints"
+    what = "leftover settings" if abandoned else "constraints"
     of_others = tuple(_list_constraints_of_others(cluster, name, abandoned))
     return Proposal(
         context=context,
@@ -192,7 +194,7 @@ def _list_remaining(name: str, kept: Sequence[Constraint], cluster: Cluster) -> 
     """Yield a complaint if the VM has a ban or preference again after it was cleared."""
     vm = cluster.vm(name)
     if vm is not None and (new := [each.id for each in vm.constraints if each not in kept]):
-        yield f"{name} has got a new constraint ({all_of(new)})"
+        yield f"{name} now has a new constraint ({all_of(new)})"
 
 
 def _is_left_guarded(cluster: Cluster, vm: VM) -> bool:
@@ -259,13 +261,13 @@ def _require_at_rest(context: Context, name: str) -> None:
         raise Refused(
             f"a running vmferry is still working on it ({whose})",
             where=name,
-            fix="it removes the constraint itself; nothing was changed",
+            fix="that vmferry will remove the constraint itself; nothing was changed",
         )
     if cluster.migration(name) is not None and name not in list_stuck_migrations(cluster):
         raise Refused(
-            "it is being migrated: removing the constraint now could restart its guest",
+            "it is being migrated, and removing the constraint now could restart its guest",
             where=name,
-            fix="wait until it has arrived; nothing was changed",
+            fix="wait until the migration has finished; nothing was changed",
         )
 
 
@@ -308,7 +310,7 @@ async def _run_clear(proposal: Proposal[Leftovers], run: Run) -> None:
         if now is not None and (move := await _find_pending_move(run.backend, now)):
             raise Refused(
                 f"somebody has just moved {name}: Pacemaker is about to {move}",
-                fix="wait until it has arrived; whoever moved it then removes the constraint",
+                fix="wait until the move has finished; whoever moved it will remove the constraint",
             )
         edits = (*list_releases(run.records), *plan.edits)
         predicted = await predict_side_effects(run.backend, edits, at_once=True)
@@ -320,12 +322,12 @@ async def _run_clear(proposal: Proposal[Leftovers], run: Run) -> None:
             if concerned.id in names:
                 news += [f"{c.id} is new" for c in concerned.constraints if c not in shown]
         if news:
-            what = f"the cluster has changed since: {' and '.join(news)}"
+            what = f"the cluster has changed since the plan was made: {' and '.join(news)}"
             raise Refused(what, fix="review the new plan")
 
     if run.cluster.migration(name) is not None:
-        what = f"{name} is migrating, and the removal of its constraints could restart its guest"
-        raise Refused(what, fix="wait until it has arrived")
+        what = f"{name} is migrating, and removing its constraints could restart its guest"
+        raise Refused(what, fix="wait until the migration has finished")
     intent = ClearIntent(vm=name, calls=calls(vm) if vm else (), shown=plan.constraints)
     with run.begin(intent) as part:
         try:
@@ -391,8 +393,8 @@ def describe_kept(cluster: Cluster, name: str) -> str:
     """Name the bans and the preference that a VM has after it was cleared."""
     vm = cluster.vm(name)
     if vm is None or not vm.constraints:
-        return f"{name} has no ban or preference now"
-    return f"{name} keeps {all_of(each.id for each in vm.constraints)}"
+        return f"{name} no longer has a ban or a preference"
+    return f"{name} still has {all_of(each.id for each in vm.constraints)}"
 
 
 def list_unfinished(context: Context) -> set[str]:

@@ -50,7 +50,7 @@ def why_obsolete(cluster: Cluster, item: QueueItem) -> str | None:
     if vm.node == item.source:
         return None
     if item.source is None:
-        return "it was started meanwhile"
+        return "it was started in the meantime"
     left = f"it is no longer on {item.source}"
     return f"{left}, but on {vm.node}" if vm.node else left
 
@@ -61,7 +61,7 @@ def find_restart(cluster: Cluster, name: str) -> GuestBusy | None:
     if vm is None or vm.maintenance or not vm.managed or vm.state is VMState.BLOCKED:
         return None
     if vm.state in _RESTARTING or vm.missing:
-        return GuestBusy(name, standing_text(vm), fix="try again once it runs")
+        return GuestBusy(name, standing_text(vm), fix="try again once it is running")
     return None
 
 

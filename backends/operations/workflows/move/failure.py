@@ -28,45 +28,47 @@ def explain_failed_move(
     vm = cluster.vm(intent.vm)
     now = standing_text(vm) if vm is not None else f"{intent.vm} is no longer in the configuration"
     # A fencing deletes the failed actions of its node, but not what is recorded.
-    why = f"see what happened with {own_key('w')} on the board, or `vmferry why {intent.vm}`"
+    why = (
+        f"to see what happened, press {own_key('w')} on the board or run `vmferry why {intent.vm}`"
+    )
     is_kept = vm is not None and is_preferred_on(vm, intent.target)
-    fate = "is kept" if is_kept else "was removed"
+    fate = "was kept" if is_kept else "was removed"
     match end:
         case MoveOutcome.REBOOTED:
             what = f"the guest was restarted: {now}"
             fix = f"{why}; its constraint {fate}"
         case MoveOutcome.MOVED:
-            what = f"the move was live, though a restart was expected: {now}"
-            fix = "nothing is left to do"
+            what = f"the VM migrated live, although a restart was expected: {now}"
+            fix = "no action is needed"
         case MoveOutcome.UNPROVEN:
             what = (
-                f"{now}, but its history was cleaned up meanwhile: it is not known whether it was "
-                "restarted"
+                f"{now}, but its operation history was cleaned up during the move, so it is not "
+                "known whether it was restarted"
             )
             fix = "check the uptime of the guest"
         case MoveOutcome.BLOCKED:
             runs_on = (runs_on_after_failure(vm) if vm is not None else None) or intent.source
             what = f"the move failed: {now}"
             fix = (
-                f"its guest keeps running on {runs_on}. Recover {intent.vm}: that does not "
-                f"restart its guest. Until then cli-prefer-{intent.vm} remains"
+                f"its guest keeps running on {runs_on}. Recover {intent.vm}, which does not "
+                f"restart its guest. Until then, cli-prefer-{intent.vm} stays in place"
             )
         case MoveOutcome.DISTURBED:
-            what = f"{now}, and was not restarted; {end.value}"
+            what = f"{now} and was not restarted; {end.value}"
             fix = "check who else is moving it"
         case MoveOutcome.ENDANGERED if beside:
-            what = f"{now}, and was not restarted; the migration of {some_of(beside)} failed"
+            what = f"{now} and was not restarted; the migration of {some_of(beside)} failed"
             fix = f"`vmferry why {beside[0]}` shows the cause"
         case MoveOutcome.ENDANGERED:
-            what = f"{now}, and was not restarted; the cluster changed during the copy"
-            fix = "nothing needs cleaning up; move it again"
+            what = f"{now} and was not restarted; the cluster changed during the migration"
+            fix = "there is nothing to clean up; try the move again"
         case MoveOutcome.FORGOTTEN:
-            what = f"{now}, and was not restarted; {end.value}"
-            fix = "nothing needs cleaning up; move it again"
+            what = f"{now} and was not restarted; {end.value}"
+            fix = "there is nothing to clean up; try the move again"
         case MoveOutcome.CALLED_OFF:
             what, fix = _explain_call_off(cluster, intent, beside, now)
         case MoveOutcome.IGNORED:
-            what = f"Pacemaker did nothing more for the move: {now}"
+            what = f"Pacemaker did not carry out the move: {now}"
             fix = f"`vmferry move {intent.vm} {intent.target} --dry-run` shows what prevents it"
         case _:
             what = f"the move {end.value}: {now}"
@@ -80,14 +82,14 @@ def _explain_call_off(
     """Return why Pacemaker has dropped a move, and what to do. `state` describes the VM."""
     vm = cluster.vm(intent.vm)
     if vm is not None and vm.node not in (None, intent.source):
-        return f"somebody else has moved it since: {state}", "nothing is left to do"
+        return f"somebody else has moved it in the meantime: {state}", "no action is needed"
     if beside:
-        what = f"the move was called off, since {some_of(beside)} had to go first: {state}"
+        what = f"the move was cancelled because {some_of(beside)} had to move first: {state}"
         return what, f"`vmferry why {beside[0]}` shows the cause"
-    what = "the move was called off"
+    what = "the move was cancelled"
     if vm is not None and (cause := why_closed(cluster, vm, intent.target)):
-        what += f", since {cause}"
-    return f"{what}: {state}", "nothing is left to do"
+        what += f" because {cause}"
+    return f"{what}: {state}", "no action is needed"
 
 
 def _describe_fencing(before: Cluster, cluster: Cluster, intent: MoveIntent) -> str:
@@ -98,4 +100,4 @@ def _describe_fencing(before: Cluster, cluster: Cluster, intent: MoveIntent) -> 
         return ""
     others = [vm.id for vm in before.vms if vm.node == intent.source and vm.id != intent.vm]
     ended = f", which also took down {some_of(others)}" if others else ""
-    return f"; {intent.source} was fenced meanwhile{ended}"
+    return f"; {intent.source} was fenced during the move{ended}"

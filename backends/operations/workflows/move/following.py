@@ -279,7 +279,7 @@ class SentMoves:
             await recall.hold_waiting(run, moves)
             await recall.release_waiting(run, moves)
         except VmferryError as error:
-            what = f"the moves of {some_of(vms)} are called off one by one"
+            what = f"the moves of {some_of(vms)} are being cancelled one by one"
             run.report(note("", with_reason(what, error.text)))
             for vm in vms:
                 if vm in self._waiting:

@@ -69,12 +69,12 @@ def _plan_preference(cluster: Cluster, vm: VM, node: str) -> list[Command]:
     """Return the edit that adds a lasting `cli-prefer` constraint for the VM's present node, unless
     it has one. Raises `Refused`."""
     if not rests_on(cluster, vm.id, node):  # The preference would move it, and no plan says so.
-        raise Refused(f"{vm.id} no longer runs on {node}", fix="repeat the command")
+        raise Refused(f"{vm.id} no longer runs on {node}", fix="run the command again")
     if is_preferred_on(vm, node):
         return []
     for each in vm.constraints:
         if each.kind is ConstraintKind.PREFER or each.node == node:
-            what = f"{each.id} contradicts a preference of {vm.id} for {node}"
+            what = f"{each.id} conflicts with making {vm.id} prefer {node}"
             raise Refused(what, fix=f"`{advise_on_constraint(cluster, each)}` removes it")
     preference = Constraint(f"cli-prefer-{vm.id}", vm.id, node, ConstraintKind.PREFER)
     command = replace(

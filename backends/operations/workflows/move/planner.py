@@ -191,4 +191,4 @@ def _list_unmoved(targets: Targets, actions: Sequence[Action]) -> list[str]:
 def why_harmful(cluster: Cluster, actions: Sequence[Action]) -> str | None:
     """Name the guests that these actions would stop, if any."""
     stopped = stopped_guests(cluster, actions)
-    return f"its move would stop {all_of(stopped)}" if stopped else None
+    return f"moving it would stop {all_of(stopped)}" if stopped else None

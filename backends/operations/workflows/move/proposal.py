@@ -200,7 +200,7 @@ async def _draft_and_complete(blank: MoveProposal, verdicts: Sequence[Verdict]) 
     the button's label."""
     context, options = blank.context, blank.plan
     if not verdicts:
-        return await complete(replace(blank, refusal="no VM is left to move"))
+        return await complete(replace(blank, refusal="there is no VM left to move"))
     if context.pending:
         blank, verdicts = _after_pending(blank, verdicts)
     verdicts = [await add_later_stops(context.backend, verdict) for verdict in verdicts]
@@ -438,8 +438,8 @@ def _describe_kept(moves: Sequence[Move]) -> str:
     nodes = all_of(dict.fromkeys(move.node for move in moves))
     vms = [move.vm for move in moves]
     if len(vms) == 1:
-        return f"{vms[0]} is on {nodes}, and the constraint cli-prefer-{vms[0]} keeps it there"
-    return f"{some_of(vms)} are on {nodes}, and their cli-prefer constraints keep them there"
+        return f"{vms[0]} is now on {nodes}, and the constraint cli-prefer-{vms[0]} keeps it there"
+    return f"{some_of(vms)} are now on {nodes}, and their cli-prefer constraints keep them there"
 
 
 MOVE = OperationSpec(

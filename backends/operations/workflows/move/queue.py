@@ -44,7 +44,7 @@ from backends.operations.workflows.move.start import (
 )
 from backends.operations.workflows.move.waves import Advice, Wave, has_room, plan_wave
 
-QUIET = "waits until no other migration is running"
+QUIET = "waiting for other migrations to finish"
 
 
 class PartlyRefused(WorkflowFailed):
@@ -216,7 +216,7 @@ class MoveQueue(QueueControl):
             for each in (vm, *tied):
                 self._postpone(self._state.item(each), refusal)
             if self._state.ready:
-                self._report(note(vm, f"{refusal.what}; the others go first"))
+                self._report(note(vm, f"{refusal.what}; moving the other VMs first"))
         else:
             for each in (vm, *tied):
                 self._refuse(each, refusal)
@@ -247,7 +247,7 @@ class MoveQueue(QueueControl):
         """Leave this VM where it is, and tell the operator why."""
         self._end_item(vm, ItemState.SKIPPED, why)
         if len(self._state.items) > 1:  # Otherwise the last line says it.
-            self._report(note(vm, f"{vm} is skipped, because {why}"))
+            self._report(note(vm, f"{vm} was skipped because {why}"))
 
     async def _run_wave(self, run: Run, wave: Sequence[QueueItem]) -> None:
         """Move the first of these VMs, and those of the others that can move at the same time."""
@@ -330,7 +330,7 @@ class MoveQueue(QueueControl):
     def _fail_check(self, error: VmferryError) -> None:
         """Stop the queue for an error that belongs to no single move."""
         self._error = self._error or error
-        self.halt("the check of the guests has failed")
+        self.halt("the check of the guests failed")
 
     async def _move(self, run: Run, wave: Wave) -> None:
         """Carry out the moves of one CIB write, and start a background check that no guest was
@@ -396,7 +396,9 @@ class MoveQueue(QueueControl):
         had_rescue = await run.supervisor.recover_blocked()
         tied = filter(None, map(run.cluster.vm, run.safeguards.tied))
         if run.supervisor.list_setbacks() or any(map(blocking_migration, tied)):
-            self._error = WorkflowFailed("a VM that had to move along did not arrive")
+            self._error = WorkflowFailed(
+                "a VM that had to move with the others did not reach its target"
+            )
             self.halt("a migration failed")
         return had_rescue
 
@@ -443,7 +445,7 @@ class MoveQueue(QueueControl):
             self._fail_move(vm, error)
             return
         self._postpone(self._as_sent.item(vm), busy)
-        self._report(note(vm, f"{busy.what}; the others go first"))
+        self._report(note(vm, f"{busy.what}; moving the other VMs first"))
 
     def on_call_off(self, vm: str, failed: str) -> None:
         """Skip the move of a VM that must stay with one whose move has failed, or postpone it with

@@ -170,6 +170,6 @@ def describe_unrecalled(cluster: Cluster, moves: Sequence[MoveIntent]) -> Iterat
     for move in moves:
         vm = cluster.vm(move.vm)
         if vm is not None and vm.own_maintenance == resource_commands.HELD:
-            yield vm.id, f"{vm.id} stays in maintenance mode until `vmferry abort {vm.id}`"
+            yield vm.id, f"{vm.id} stays in maintenance mode until you run `vmferry abort {vm.id}`"
         elif vm is not None and _is_waiting(vm, move) and not has_begun(cluster, move):
-            yield vm.id, f"the move of {vm.id} was not called off, so Pacemaker will still make it"
+            yield vm.id, f"the move of {vm.id} was not cancelled, so Pacemaker will still move it"

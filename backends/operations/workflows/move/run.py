@@ -175,8 +175,8 @@ def announce_arrival(ended: EndedMove) -> None:
     intent, result = ended.intent, ended.outcome.result
     if ended.outcome.end in GUARDED:
         return  # The guard has said where the VM is.
-    how = "restarted, as confirmed" if intent.reboot else "live, nothing was restarted"
-    text = str(result or f"{intent.vm} is on {intent.target} ({how})")
+    how = "restarted, as confirmed" if intent.reboot else "migrated live, without a restart"
+    text = str(result or f"{intent.vm} is now running on {intent.target} ({how})")
     ended.run.say(Stage.DONE, text, result=result, node=intent.target)
 
 
@@ -296,7 +296,7 @@ def _advise_on_ignored_move(vm: VM, target: str) -> str | None:
     """Return advice on a move for which Pacemaker does nothing, if there is any."""
     advice = []
     if vm.maintenance:
-        advice.append("it is in maintenance mode: Pacemaker continues when that ends")
+        advice.append("Pacemaker will continue when the VM leaves maintenance mode")
     if is_preferred_on(vm, target):
         advice.append(f"the constraint cli-prefer-{vm.id} is still set: vmferry clear {vm.id}")
     return "; ".join(advice) or None

@@ -73,7 +73,7 @@ async def send_moves(
     edits = [*list_move_edits(run.cluster, targets, keep=permanent)]
     try:
         if silence := (await run.backend.wait_for_answer()).stale_pacemaker():
-            what = f"Pacemaker does not answer on any node: {silence.reason}"
+            what = f"Pacemaker is not responding on any node: {silence.reason}"
             raise Refused(what, fix="try again")
         needed: list[Command] = []
         for vm, node in targets.items():
@@ -181,7 +181,7 @@ async def _require_independent(backend: Backend, plans: Sequence[Plan]) -> None:
     dependents = await find_dependents(backend, [*places])
     is_free = not any(dependents.values())
     if not is_free or await plan_together(backend, places, keep=plans[0].keep) is None:
-        raise Entangled(f"{all_of(places)} can no longer be moved in one write")
+        raise Entangled(f"{all_of(places)} can no longer be moved together")
 
 
 async def can_run_together(backend: Backend, plans: Sequence[Plan]) -> bool:
@@ -198,8 +198,8 @@ async def can_run_together(backend: Backend, plans: Sequence[Plan]) -> bool:
 def require_known(vm: str, removed: Iterable[str], confirmed: Collection[str]) -> None:
     """Raise `Refused` if a move would remove constraints, by id, that its plan did not show."""
     if new := all_of(each for each in removed if each not in confirmed):
-        what = f"somebody has set {new} since the plan was made, and the move would remove that"
-        raise MoveRefused(vm, what, fix="check the new plan")
+        what = f"somebody has set {new} since the plan was made, and the move would remove it"
+        raise MoveRefused(vm, what, fix="review the new plan")
 
 
 async def _require_no_worse(backend: Backend, plans: Sequence[Plan]) -> None:
@@ -213,13 +213,13 @@ async def _require_no_worse(backend: Backend, plans: Sequence[Plan]) -> None:
         if not new.no_worse_than(plan.verdict):
             raise MoveRefused(
                 plan.vms[0],
-                f"the cluster has changed since the plan was made: it is now {new.kind.value}"
+                f"the cluster has changed since the plan was made: the move is now {new.kind.value}"
                 + (f" ({new.reasons[0]})" if new.reasons else ""),
-                fix="check the new plan",
+                fix="review the new plan",
             )
     if len(plans) > 1 and not await can_run_together(backend, plans):
         names = all_of(vm for plan in plans for vm in plan.vms)
         raise Refused(
-            f"the cluster has changed since: {names} can no longer migrate in parallel",
+            f"the cluster has changed, and {names} can no longer migrate in parallel",
             fix="move them one after the other",
         )

@@ -185,8 +185,8 @@ def _require_as_confirmed(plan: Plan, item: QueueItem, advised: Advice | None) -
         move = f"moving {all_of(plan.vms)} to {item.move.node}"
         raise MoveRefused(
             item.vm,
-            f"{move} is now {plan.verdict.kind.value}{reason}",
-            fix="check the new plan",
+            f"the verdict for {move} is now {plan.verdict.kind.value}{reason}",
+            fix="review the new plan",
         )
     return plan
 

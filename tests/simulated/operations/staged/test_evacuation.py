@@ -83,9 +83,9 @@ async def test_move_that_would_stop_another_guest_is_left_out_of_the_fallback(ba
     [
         (partial(with_node, name="alpha", **OFFLINE), "alpha was lost or fenced"),
         (partial(with_node, name="alpha", standby=False), "no longer in standby"),
-        (partial(with_vm, name="web2", nodes=("bravo", "alpha")), "web2 is on it now"),
+        (partial(with_vm, name="web2", nodes=("bravo", "alpha")), "web2 has arrived there"),
         (partial(with_vm, **STOPPED), "but web1 is stopped"),
-        (partial(with_vm, node="alpha", nodes=("alpha",)), "web1 stays on it"),
+        (partial(with_vm, node="alpha", nodes=("alpha",)), "web1 is still there"),
         (lambda now: with_resources(now, service("nfs", "alpha")), "nfs is still active"),
     ],
 )

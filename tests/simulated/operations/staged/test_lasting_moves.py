@@ -87,7 +87,7 @@ async def test_a_vm_that_would_return_keeps_its_constraint(backend, context, hom
     assert (document["verdict"], document["returns_to"]) == ("LIVE WITH SIDE EFFECTS", "alpha")
 
     last = (await confirm_and_run(proposal))[-1]
-    assert last.text == "web1 is on bravo, and the constraint cli-prefer-web1 keeps it there"
+    assert last.text == "web1 is now on bravo, and the constraint cli-prefer-web1 keeps it there"
     assert await settle(backend) == ("bravo", {BAN, home("web1", "bravo")})
     if vms == ["web1"]:
         assert outline(map(str, proposal.work.commands)) == outline(written(backend))
@@ -143,7 +143,7 @@ async def test_a_move_that_is_called_off_keeps_no_constraint(backend, context, h
         if progress.is_command and progress.stage is Stage.MOVING:
             backend.world.state.hosts["bravo"].standby = True
 
-    with pytest.raises(VmferryError, match="called off"):
+    with pytest.raises(VmferryError, match="move was cancelled"):
         await confirm(await propose_move(context, ["web1"], "bravo"), close_target)
     assert await settle(backend) == ("alpha", {*homes})
 

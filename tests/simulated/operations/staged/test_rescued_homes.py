@@ -99,4 +99,4 @@ async def test_restart_after_a_failed_copy_is_no_second_try(backend, journal):
     with pytest.raises(WorkflowFailed, match="web2 was restarted") as raised:
         await evacuation
     said = " ".join((str(raised.value), *(each.text for each in reports)))
-    assert "second try" not in said and "2 moved live" not in said
+    assert "second attempt" not in said and "2 VMs moved live" not in said

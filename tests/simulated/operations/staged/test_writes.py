@@ -320,7 +320,7 @@ async def test_stop_of_several_vms_fails_if_one_keeps_running(backend, context):
     stops = {vm: plan_change(backend.cluster, ChangeKind.STOP, vm) for vm in ("web1", "web2")}
     proposal = await propose_changes(context, stops)
     backend.show(partial(with_vm, state=VMState.RUNNING, node="alpha", nodes=("alpha",)))
-    with pytest.raises(WorkflowFailed, match="worked for 1 of 2"):
+    with pytest.raises(WorkflowFailed, match="succeeded for 1 of 2"):
         await confirm_and_run(proposal)
 
 
