@@ -79,7 +79,7 @@ class PastBackend(Backend):
             if file is None and towards > 0:
                 return False
             if file is None:
-                raise Refused("no older records are left")
+                raise Refused("there are no older records")
             await self.record.read_on(file, towards)
             try:
                 await self.go(file.at)
@@ -126,4 +126,4 @@ class PastBackend(Backend):
 
     async def collect(self, node: str, probes: Sequence[Probe]) -> Facts:
         """Return an error, since a node cannot be asked about its past."""
-        return Facts(node, error="for the past, only Pacemaker's own records are known")
+        return Facts(node, error="only Pacemaker's own records are available for the past")

@@ -28,7 +28,7 @@ def _missing(record: ClusterHistory, began: float) -> Iterator[tuple[str, str | 
         )
         yield "dark", node, f"no records from {node}: {decisions} are missing ({why})"
     for why in record.damaged.values():
-        yield "damaged", None, f"not read: {why}"
+        yield "damaged", None, f"a record was skipped: {why}"
     if not record.files and not record.unreachable:
         yield EXPIRED, None, "Pacemaker has no records"
     if record.files and (oldest := record.files[0].at) > began:

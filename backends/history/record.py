@@ -345,5 +345,5 @@ class ClusterHistory(ABC):
         first = f"the oldest begins {span_text(self.files[0].at - at)} later" if self.files else ""
         return Unknown(
             f"Pacemaker has no records from that time: {first or 'there are none at all'}{nodes}",
-            fix="choose a later moment",
+            fix="choose a later time",
         )

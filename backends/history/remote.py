@@ -302,8 +302,8 @@ def _unreadable(moment: Moment, said: str) -> Unknown:
     """
     schema = parse(moment.cib, "a recorded input").get("validate-with", "no schema")
     return Unknown(
-        f"crm_mon there cannot read {moment.decision.name}, which declares {schema}: {said}",
-        fix="another release may have written it; choose a moment before or after it",
+        f"crm_mon on that node cannot read {moment.decision.name}, which declares {schema}: {said}",
+        fix="another release may have written it; choose an earlier or a later time",
     )
 
 

@@ -60,7 +60,7 @@ class NotResumable(msgspec.Struct, frozen=True):
 
     def __str__(self) -> str:
         return (
-            f"an earlier run left work unfinished, and this run does not resume it: {self.why} "
+            f"an earlier run left work unfinished, and this run will not resume it: {self.why} "
             f"({self.path})"
         )
 
@@ -147,8 +147,8 @@ class JournalEntry:
             raise BadConfiguration(
                 f"the journal cannot be written: {error}",
                 fix=(
-                    f"free some space in {self.path.parent}: until then vmferry sends nothing "
-                    "more, and its next start finishes what was begun"
+                    f"free some space in {self.path.parent}; until then vmferry sends no more "
+                    "commands, and it will finish the interrupted work the next time it starts"
                 ),
             ) from error
         self._length += len(data)
@@ -417,7 +417,7 @@ def _version() -> str:
 def _unwritable(directory: Path, error: OSError) -> BadConfiguration:
     if error.errno in _NO_LOCKS:
         return BadConfiguration(
-            f"the journal cannot be locked: the file system of {directory} has no locks "
+            f"the journal cannot be locked: the file system of {directory} does not support locks "
             f"({error.strerror})",
             fix=(
                 "set XDG_STATE_HOME to a directory on a local disk; without a journal vmferry "

@@ -65,7 +65,7 @@ class Coverage:
             case "suppressed":
                 time = self._text(self._parser.time_of(rest))
                 self._losses[kind] = self._gap(
-                    f"journald dropped lines that came too fast, last before {time}",
+                    f"journald dropped lines that came too fast, most recently before {time}",
                     "raise RateLimitBurst in journald.conf",
                 )
             case "read":
@@ -77,7 +77,7 @@ class Coverage:
         self._losses[origin] = self._gap(
             f"lines before {time} were left out: {log} has more than the limit of "
             f"{self._request.most_lines:,}",
-            "choose a shorter time, or filter the lines",
+            "choose a shorter period, or filter the lines",
         )
 
     def unread(self) -> Iterator[Gap]:
@@ -85,8 +85,10 @@ class Coverage:
         for origin, file in self._denied.items():
             if self._journal_begins(origin) > self._request.since:
                 group = _GROUPS.get(origin)
-                joining = f", or add your login there to the group {group}" if group else ""
-                yield self._gap(f"your login may not read {file}", _AS_ROOT + joining)
+                joining = (
+                    f", or add your account on that node to the group {group}" if group else ""
+                )
+                yield self._gap(f"your account is not allowed to read {file}", _AS_ROOT + joining)
         yield from self._losses.values()
 
     def gaps(self) -> Iterator[Gap]:
@@ -141,8 +143,8 @@ class Coverage:
             journal = self._begins.get("journal")
             lines = "lines" if journal is None else f"lines before {self._text(journal)}"
             yield self._gap(
-                f"{lines} are from syslog's files, which record no level: it is guessed",
-                "the level notice shows all of them",
+                f"{lines} are from syslog's files, which record no level, so vmferry guesses it",
+                "choose the level notice to see all of them",
             )
 
     def _gap(self, reason: str, fix: str = "") -> Gap:

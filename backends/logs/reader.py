@@ -223,7 +223,7 @@ class _NodeReader:
                 if not next(counter) % _RECEIVED_IN_ONE_GO:
                     await asyncio.sleep(0)
         if not is_whole:
-            raise BadAnswer("the reading broke off")
+            raise BadAnswer("reading was interrupted")
 
     async def _make_room(self) -> None:
         """Drop a line, or wait until some are parsed. The node waits then, too."""

@@ -178,7 +178,7 @@ def _require_consent(proposal: AnyProposal, consent: Consent) -> None:
     """Raise `Refused` unless the consent covers each stop, overfilled node, loss and unanswered
     check of the plan."""
     if missing := [vm for vm in proposal.stakes.stopped if vm not in consent.stopped]:
-        raise Refused(f"the stop of {all_of(missing)} was not confirmed")
+        raise Refused(f"shutting down {all_of(missing)} was not confirmed")
     if missing := [node for node in proposal.stakes.overfilled if node not in consent.overfilled]:
         raise Refused(f"overfilling {all_of(missing)} was not confirmed")
     require_accepted(proposal.stakes.losses, consent.losses)

@@ -229,7 +229,13 @@ async def resume(backend: Backend, entry: JournalEntry, report: ProgressCallback
             report(Progress(vm, Stage.DONE, f"{vm} is no longer in the configuration"))
         elif not spec.resumes_unsent and _nothing_happened(cluster, entry):
             entry.close("nothing was sent")
-            report(Progress(vm, Stage.DONE, f"{vm}: nothing had been sent, nothing is left to do"))
+            report(
+                Progress(
+                    vm,
+                    Stage.DONE,
+                    f"{vm}: no command had been sent, so there is nothing left to do",
+                )
+            )
         else:
             async with (
                 start_operation(backend, journal, report, intent.run) as run,

@@ -12,7 +12,7 @@ from backends.model.cluster import VM, Cluster, Migration, Node, Phase, VMState
 from backends.model.errors import Unknown, VmferryError, WorkflowFailed
 from backends.model.text import span_text
 
-WAITING = "waiting until nothing else is being migrated"
+WAITING = "waiting for other migrations to finish"
 
 STUCK_AFTER_S = 60.0
 """How long to wait for a migration that Pacemaker does not finish."""
@@ -107,8 +107,8 @@ class Silence:
             self._answered_at = time.monotonic()
         elif (silent_s := time.monotonic() - self._answered_at) > stretch(LOST_AFTER_S):
             raise WorkflowFailed(
-                f"no node has answered for {span_text(silent_s)}: {silence.reason}",
-                fix="vmferry finishes this at its next start",
+                f"no node has responded for {span_text(silent_s)}: {silence.reason}",
+                fix="vmferry will finish this the next time it starts",
             )
 
 

@@ -191,7 +191,7 @@ def _is_among(constraint: Constraint, moves: Collection[tuple[str, str]]) -> boo
 def _describe_location(cluster: Cluster, name: str) -> str:
     """Say on which node the VM is now, or that it is not running."""
     vm = cluster.vm(name)
-    return f"{name} is on {vm.node} now" if vm and vm.node else f"{name} is not running now"
+    return f"{name} is now on {vm.node}" if vm and vm.node else f"{name} is no longer running"
 
 
 def rest_of_undo(journal: Journal, cluster: Cluster, at: float | None) -> str | None:
@@ -201,9 +201,9 @@ def rest_of_undo(journal: Journal, cluster: Cluster, at: float | None) -> str | 
     for each in past_actions(journal, cluster):
         if each.at == at and each.moves:
             ways = all_of(f"{vm} back to {node}" for vm, node in each.moves)
-            return f"Undo it once more to move {ways}."
+            return f"Undo again to move {ways}."
         if each.at == at and each.change is not None:
-            return f"Undo it once more to {each.change.steps[0].command.purpose} again."
+            return f"Undo again to {each.change.steps[0].command.purpose}."
     return None
 
 

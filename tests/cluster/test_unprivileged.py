@@ -82,7 +82,7 @@ def test_a_member_of_haclient_and_libvirt_moves_a_vm(settled_lab, vmferry):
         capture_output=True,
         text=True,
     )
-    assert "has to run on charlie, which is out of reach" in reboot.stdout + reboot.stderr
+    assert "has to run on charlie, which is unreachable" in reboot.stdout + reboot.stderr
 
 
 def test_a_member_of_haclient_and_libvirt_aborts_a_copy(settled_lab, operator, member, aftermath):

@@ -233,7 +233,7 @@ class _Trial:
             vm, _, text = rest.partition(" ")
             calls = desk.run_with_mishap(first, vm, text, self.state)
             calls += self._recover(first, vm, calls[0])
-        while calls[-1].code == 0 and "Undo it once more" in calls[-1].last_line:
+        while calls[-1].code == 0 and "Undo again" in calls[-1].last_line:
             calls.append(desk.run(calls[-1].command))  # It restores one constraint at a time.
         if calls[0].command.verb == "abort":
             set_speed(self._lab, calls[0].command.names[0], UNLIMITED_MIB_PER_S)

@@ -5,7 +5,7 @@ import re
 _ALSO_STOPS = re.compile(
     r"if the migration of (.*) fails, Pacemaker also stops the guests? of (.*)"
 )
-_TOGETHER = re.compile(r"((.*)) migrate together: if one copy fails")
+_TOGETHER = re.compile(r"((.*)) migrate at the same time: if one migration fails")
 
 
 def warned_of(plan: dict, failed: str) -> set[str]:

@@ -81,7 +81,7 @@ def expand(compressed: bytes, what: str) -> bytes:
     except OSError as error:
         raise BadAnswer(f"{what} is damaged: {error}") from error
     if not expander.eof:
-        raise BadAnswer(f"{what} is {'cut off' if expander.needs_input else 'too large'}")
+        raise BadAnswer(f"{what} is {'truncated' if expander.needs_input else 'too large'}")
     return text
 
 

@@ -75,7 +75,7 @@ def read_input(
     what = f"{file.name} of {file.node}" if file else "cibadmin"
     root = parse(data, what)
     if root.tag != "cib":
-        raise BadAnswer(f"{what} holds <{root.tag}>, not a CIB")
+        raise BadAnswer(f"{what} contains <{root.tag}>, not a CIB")
     secrets.redact(root)
     text = etree.tostring(root)
     names = {n.get("id"): n.get("uname") for n in root.iterfind("configuration/nodes/node")}

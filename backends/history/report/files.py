@@ -135,7 +135,7 @@ class Files:
                     data = block + stream.read(LIMIT_BYTES)
                     yield File("", status.st_mtime, data, is_whole=len(data) <= LIMIT_BYTES)
             except (OSError, EOFError, MemoryError, lzma.LZMAError, zlib.error) as error:
-                how = "cut off" if isinstance(error, EOFError) else "damaged"
+                how = "truncated" if isinstance(error, EOFError) else "damaged"
                 place = f" in or after {self._last}" if self._last else ""
                 self.damage.append(f"the file is {how}{place}, so the rest is missing")
 

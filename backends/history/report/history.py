@@ -43,7 +43,7 @@ class LocalTools(HistorySource):
         self, node: str | None, argv: Sequence[str], stdin: bytes = b"", *, timeout_s: float = 10.0
     ) -> CommandResult:
         if node is not None or not stdin:
-            raise Unreachable("a report does not have this", where=node)
+            raise Unreachable("a report does not include this", where=node)
         return await self.host.run(argv, stdin=stdin, timeout_s=timeout_s)
 
     async def search_configs(self, files: Sequence[str]) -> bytes:
@@ -78,7 +78,7 @@ class ReportHistory(NodeHistory):
 
     async def list_files(self, node: str) -> tuple[PeFile, ...]:
         if node not in self._folders:
-            raise Unreachable("the report has no files of this node", where=node)
+            raise Unreachable("the report has no files from this node", where=node)
         return tuple(file for file in self._inputs if file.node == node)
 
     async def texts(
@@ -95,7 +95,7 @@ class ReportHistory(NodeHistory):
 
     async def read_log(self, node: str, request: LogRequest) -> Sequence[str]:
         if not self.contents.logs.get(node):
-            raise Unreachable("the report does not have them", where=node)
+            raise Unreachable("the report does not include them", where=node)
         return await run_in_thread(self._logs.read, node, request)
 
     async def domains(self, vms: Sequence[VMResource]) -> dict[str, str]:

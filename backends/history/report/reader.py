@@ -90,7 +90,7 @@ class _Reader:
         logs = self._logs_by_node()
         damage = [*manifest.missing, *dict.fromkeys(self.damage)]
         if len(damage) > _MOST_DAMAGE:
-            damage[_MOST_DAMAGE:] = [f"{len(damage) - _MOST_DAMAGE} more things cannot be read"]
+            damage[_MOST_DAMAGE:] = [f"{len(damage) - _MOST_DAMAGE} more items cannot be read"]
         return ReportContents(
             name=self.path.resolve().name,
             ended_at=manifest.ended_at or ended_at,
@@ -144,7 +144,7 @@ class _Reader:
                     return cib, file.at
         if best is None:
             why = f": {self.damage[0]}" if self.damage else ""
-            fix = "name an archive of crm_report or sos, its folder, a CIB or a pe-*.bz2 file"
+            fix = "give a crm_report or sos archive, its unpacked folder, a CIB or a pe-*.bz2 file"
             raise BadConfiguration(f"no CIB was found in {self.path}{why}", fix=fix)
         at = _true_date(best.at, _numbers(best.data))
         if self.path.is_dir() and inputs and inputs.keys().isdisjoint(self.inputs):
@@ -192,7 +192,7 @@ def _clean_cib(file: File) -> bytes:
     with suppress(BadAnswer):
         if end > 0 and parse(data, "").find("configuration") is not None:
             return data
-    raise BadAnswer("is cut off or damaged")
+    raise BadAnswer("is truncated or damaged")
 
 
 def _has_status(cib: bytes) -> bool:

@@ -38,11 +38,11 @@ def find_limitation(cib: bytes, empty_cib: bytes) -> str | None:
     if theirs > ours:
         own, needed = (".".join(map(str, each)) for each in (ours, theirs))
         return (
-            "Pacemaker on this machine is too old to tell the state of the VMs "
+            "Pacemaker on this machine is too old to determine the state of the VMs "
             f"(it has feature set {own}, and the report needs {needed})"
         )
     if b"<node_state" not in cib:
-        return "the CIB has no status, so the state of nodes and VMs is not known"
+        return "the CIB has no status, so the state of the nodes and VMs is unknown"
     return None
 
 

@@ -185,7 +185,7 @@ class _Configurations(Struct, frozen=True):
     def _cleared(self, constraint: Constraint) -> Change:
         """The entry has the node that the constraint named, and the constraint's id as `reason`."""
         name, vm, node = constraint.id, constraint.vm, constraint.node
-        text = f"the constraint {name} of {vm} was removed"
+        text = f"the constraint {name} on {vm} was removed"
         part = _constraint(name)
         is_own = is_move_constraint(constraint, self.before.cib.records, self.after.cib.records)
         return self.change(
@@ -393,7 +393,7 @@ def _constraint_text(element: etree._Element) -> str:
     listed = ", ".join(ref.get("id", "") for ref in element.iter("resource_ref"))
     match element.tag:
         case "rsc_location":
-            where = get("node") or "nodes that its rule names"
+            where = get("node") or "the nodes that match its rule"
             return f"{get('rsc') or get('rsc-pattern') or listed} on {where}{strength}"
         case "rsc_colocation":
             both = f"{get('rsc')} and {get('with-rsc')}" if get("rsc") else listed

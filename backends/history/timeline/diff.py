@@ -94,7 +94,7 @@ def who(after: TransitionInput) -> str | None:
 def _barred(before: TransitionInput, after: TransitionInput) -> Iterator[Change]:
     for (vm, node), reason in after.barred.items():
         if (vm, node) not in before.barred and after.nodes.get(node) not in GONE:
-            text = with_reason(f"{vm} may not run on {node} any more", reason)
+            text = with_reason(f"{vm} may no longer run on {node}", reason)
             entry = Entry(after.at, "barred", Severity.WARNING, text, vm, node, reason=reason)
             yield Change(entry, (attributes_of(node), history_of(node, vm)))
 
@@ -138,7 +138,7 @@ def _attributes(
         for name in sorted(old.keys() | new.keys()):
             if old.get(name) != new.get(name):
                 now, was = (each.get(name, "not set") for each in (new, old))
-                text = f"the attribute {name} of {node} is {now} (was {was})"
+                text = f"the attribute {name} of {node} is now {now} (was {was})"
                 set_by = author if by_hand else None
                 entry = Entry(after.at, "attribute", Severity.NEUTRAL, text, node=node, who=set_by)
                 own = section("nodes", Step("node", "uname", node))
@@ -166,8 +166,8 @@ def before_they_start(name: str, before: TransitionInput, after: TransitionInput
     if not early:
         return "it had to be fenced before its VMs could start elsewhere"
     return (
-        f"{', '.join(early)} can start elsewhere before it is fenced (requires), the others only "
-        "afterwards"
+        f"{', '.join(early)} can start elsewhere before it is fenced (because of `requires`), the "
+        "others only afterwards"
     )
 
 
@@ -193,8 +193,8 @@ def _of_node(
         return Entry(at, "node-fenced", Severity.WARNING, text, node=name, took_s=took_s)
     if new is NodeState.OFFLINE and name in after.node_states.unfenced:
         text = (
-            f"{name} was lost, and nothing fences it: its VMs start elsewhere at once, though "
-            "they may still run there"
+            f"{name} was lost and will not be fenced: its VMs start elsewhere immediately, "
+            "although they may still be running there"
         )
         return Entry(at, "node-lost", Severity.BAD, text, node=name)
     if new is NodeState.OFFLINE:

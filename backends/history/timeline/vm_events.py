@@ -25,7 +25,7 @@ _PROMOTED = 8
 """`OCF_RUNNING_PROMOTED`"""
 _DEGRADED = {190: 0, 191: _PROMOTED}
 """Pacemaker treats a degraded resource like a healthy one."""
-DID_NOT_RUN = "it did not run"
+DID_NOT_RUN = "it was not running"
 """The reason begins with this if a monitor found that a VM had ended."""
 POWER_CUT = "its power was cut"
 LATELY_S = 900.0
@@ -171,7 +171,7 @@ def _migrated(vm: str, left: Operation, came: Operation | None) -> Entry:
             at,
             "migration-open",
             Severity.WARNING,
-            f"{vm} was copied {way}, but its arrival is not recorded",
+            f"{vm} was migrating {way}, but its arrival is not recorded",
             *(vm, left.node, left.target),
             took_s=left.exec_ms / 1000,
         )
@@ -250,7 +250,7 @@ def _failure_reason(operation: Operation) -> str:
     if operation.status == TIMED_OUT:
         return f"no answer within {operation.exec_ms / 1000:.0f} s"
     if operation.status == 0 and operation.rc in (0, _PROMOTED):
-        return "it ran in another role than expected"
+        return "it was running in an unexpected role"
     return f"it ended with exit code {operation.rc}"
 
 

@@ -101,15 +101,15 @@ def _of_the_living(
 ) -> Iterator[Counterfactual]:
     if not vm.allow_migrate:
         allowing = resource_commands.set_meta(vm.id, "allow-migrate", "true")
-        caveat = f"a migration that fails reboots it too, so let `vmferry fix {vm.id}` check first"
+        caveat = f"a failed migration also reboots it, so check with `vmferry fix {vm.id}` first"
         yield Counterfactual("with allow-migrate=true", (allowing,), caveat=caveat)
     timeout_s = next((each.took_s for each in chain if _timed_out(each, vm.id)), None)
     if timeout_s is not None and slowest_s is not None and slowest_s >= timeout_s:
         what = f"with a timeout longer than {slowest_s:.0f} s for its migrate_to"
         yield Counterfactual(
-            f"{what} (a successful migration of it took that long)",
+            f"{what} (one of its successful migrations took that long)",
             in_time=True,
-            caveat="a busier guest needs longer, and Pacemaker's next actions wait meanwhile",
+            caveat="a busier guest needs longer, and Pacemaker's other actions have to wait for it",
         )
     for each in chain:
         if each.kind == "cleared" and each.vm == vm.id and each.node and _prefers(each):
@@ -135,7 +135,9 @@ def _with_other_settings(decisive: TransitionInput) -> Iterator[Counterfactual]:
         changed = [name for name in _clones(root) if _interleave(root, name)]
         if changed:
             what = f"with interleave=true on {all_of(changed)}"
-            caveat = "that is right only for a clone that needs nothing from other nodes to start"
+            caveat = (
+                "this is only safe for a clone that can start without its instances on other nodes"
+            )
             yield Counterfactual(what, cib=etree.tostring(root), caveat=caveat)
 
 

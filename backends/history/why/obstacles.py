@@ -175,7 +175,7 @@ def _find_remaining_standbys(
     for node, state in newest.nodes.items():
         if state is NodeState.STANDBY and (node in among_causes or is_down):
             command = str(node_commands.standby(node, on=False))
-            price = "ending that may move VMs there, and reboot those that cannot migrate"
+            price = "ending standby may move VMs there, and reboot those that cannot migrate"
             yield Remainder(f"{node} is still in standby; {price}", command, "b")
 
 

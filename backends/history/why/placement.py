@@ -22,7 +22,7 @@ async def explain_placement(backend: Backend, cluster: Cluster, vm: VM) -> Place
         planned = await backend.simulate(()) if vm.node is None else ()
     except VmferryError as error:
         found = placement.of_vm(cluster, vm, None)
-        return replace(found, reasons=(*found.reasons, f"the scores are not known: {error.what}"))
+        return replace(found, reasons=(*found.reasons, f"the scores are unknown: {error.what}"))
     found = placement.of_vm(cluster, vm, scores)
     blocked = (a.reason or "" for a in planned if a.resource == vm.id and a.is_blocked)
     cannot = [f"Pacemaker cannot start it: {reason.removeprefix(BLOCKED)}" for reason in blocked]

@@ -137,7 +137,7 @@ class _Reasons(Struct, frozen=True):
         own = next((each for each in self.then.cib.vms if each.id == self.vm), None)
         for member in own.after if own is not None else ():
             if not active_on(self.then, member):
-                yield f"it comes after {member} in its group, which did not run"
+                yield f"it comes after {member} in its group, which was not running"
         if any(e.resource == self.action.source and e.kind in ENDS_GUEST for e in self.decision):
             yield f"the connection to its node {self.action.source} is stopped"
 
@@ -155,7 +155,7 @@ def _beside_roles(vm: str, then: TransitionInput) -> Iterator[str]:
 
 def _otherwise(action: Action) -> str:
     if action.kind is ActionKind.START:
-        return "it did not run"
+        return "it was not running"
     if action.kind is ActionKind.RECOVER:
         return "it had failed"
     if action.kind is ActionKind.STOP and ":" in action.resource:

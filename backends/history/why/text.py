@@ -17,7 +17,7 @@ CASUALTIES = "This took down"
 _LEADS_TO_STOP_S = 900.0
 """A guest may take this long to shut down after the failure for which it is recovered."""
 _NOT_STOPPED = (
-    "Without that file the agent cannot stop a guest, so it may have kept running on {node}"
+    "Without that file, the agent cannot stop a guest, so it may have kept running on {node}"
 )
 _WHAT = {
     OutageKind.REBOOTED: "was rebooted",
@@ -135,7 +135,7 @@ def _explain_fencing(chain: Sequence[Entry], outage: Outage) -> str | None:
     for each in (each for each in chain if each.node == outage.node):
         if each.kind in FAILED_STOPS:
             earlier = _describe_earlier_cause(each, chain)
-            return f"{each.text}{earlier}; {each.node} had to be fenced for that"
+            return f"{each.text}{earlier}; {each.node} had to be fenced as a result"
         if each.kind in ENDED:
             return each.text if each.kind == FENCED else None
     return None
@@ -167,7 +167,7 @@ def decision_text(decision: Action) -> str:
 def doubt_text(doubt: str) -> str:
     """Turn what could not be checked into a sentence."""
     is_question = doubt.startswith(("what ", "when ", "whether ", "which ", "who ", "why "))
-    return f"it is not known {doubt}" if is_question else with_reason("not known", doubt)
+    return f"it is not known {doubt}" if is_question else with_reason("unknown", doubt)
 
 
 def failed_since(explanation: Explanation) -> bool:
@@ -227,7 +227,7 @@ def waiting_text(outage: Outage, now: float | None = None) -> str:
     """Describe a VM whose node is lost but not fenced yet. Its guest may still run there."""
     began = moment_text(outage.began, current_time() if now is None else now)
     return (
-        f"{outage.vm} was on {outage.node}, which was lost at {began}: Pacemaker starts it "
+        f"{outage.vm} was on {outage.node}, which was lost at {began}: Pacemaker will start it "
         f"elsewhere once {outage.node} has been fenced. Do not start it by hand before that"
     )
 
@@ -251,7 +251,7 @@ def outage_text(outage: Outage, now: float | None = None) -> str:
 def doubts_about(outage: Outage) -> Iterator[str]:
     """Yield what is not known about the beginning of an outage."""
     if outage.recorded is None and outage.kind in (OutageKind.LOST, OutageKind.ENDED):
-        yield f"when exactly {outage.vm} went down: the time given is when Pacemaker noticed it"
+        yield f"when exactly {outage.vm} went down: the time shown is when Pacemaker noticed it"
     elif outage.began_by is not None:
         yield (
             f"whether {outage.node} was dead or only cut off: {outage.vm} may have run until the "

@@ -44,7 +44,10 @@ def delete_option(name: str) -> Command:
 def set_admin_epoch(number: int) -> Command:
     """Set the part of the CIB's version that Pacemaker compares first, and never changes itself."""
     argv = ("cibadmin", "--modify", "--xml-text", f'<cib admin_epoch="{number}"/>')
-    return Command(argv, "let this CIB outrank that of a node which misses the shutdown")
+    return Command(
+        argv,
+        "raise admin_epoch, so that a node that misses the shutdown cannot bring back an older CIB",
+    )
 
 
 def _element_meaning(xml: str) -> Meaning:

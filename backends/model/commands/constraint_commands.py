@@ -75,7 +75,7 @@ def clear(vm: str) -> Command:
     """Remove every `cli-prefer-*` and `cli-ban-*` constraint of the VM."""
     return Command(
         ("crm_resource", "--clear", "--resource", vm),
-        f"remove the constraints left by moves and bans of {vm}",
+        f"remove the move and ban constraints for {vm}",
         meaning=Meaning(Verb.CLEAR, (vm,)),
     )
 
@@ -84,7 +84,7 @@ def clear_move(vm: str, node: str) -> Command:
     """Remove the constraint of a move to this node, and a ban on it. Bans on other nodes stay."""
     return Command(
         ("crm_resource", "--clear", "--resource", vm, "--node", node),
-        f"remove the constraint of the move of {vm} to {node}",
+        f"remove the constraint that moved {vm} to {node}",
         meaning=Meaning(Verb.CLEAR, (vm,), node),
     )
 
@@ -188,7 +188,7 @@ def locate(vm: str, node: str, *, allowed: bool) -> Command:
     word, score = ("on", "0") if allowed else ("not-on", "-INFINITY")
     name, there = escaped(vm), escaped(node)
     text = f'<rsc_location id="{name}-{word}-{there}" rsc="{name}" node="{there}" score="{score}"/>'
-    purpose = f"let {vm} run on {node}" if allowed else f"keep {vm} from {node}"
+    purpose = f"let {vm} run on {node}" if allowed else f"keep {vm} off {node}"
     return create_element("constraints", text, purpose)
 
 
@@ -207,4 +207,4 @@ def end_probes(vm: str) -> Command:
         f'<expression id="{name}-all" attribute="#uname" operation="defined"/>'
         "</rule></rsc_location>"
     )
-    return create_element("constraints", text, f"let Pacemaker no longer probe for {vm}")
+    return create_element("constraints", text, f"stop Pacemaker from probing for {vm}")

@@ -14,7 +14,7 @@ LIBVIRT_FOLDER = "/etc/libvirt/qemu"
 
 def set_autostart(domain: str, node: str, *, on: bool) -> Command:
     words = ("autostart", *(() if on else ("--disable",)), "--domain", domain)
-    purpose = f"turn libvirt's autostart of {domain} {'on' if on else 'off'} on {node}"
+    purpose = f"{'enable' if on else 'disable'} libvirt's autostart for {domain} on {node}"
     return Command(
         (*VIRSH, *words),
         purpose,

@@ -54,7 +54,7 @@ def set_downtime(domain: str, source: str, downtime_ms: int) -> Command:
     """Set how long a running migration may pause the guest at its switch-over."""
     return Command(
         (*VIRSH, "migrate-setmaxdowntime", domain, str(downtime_ms)),
-        f"allow {domain} to pause for up to {downtime_ms} ms during switch-over",
+        f"allow {domain} up to {downtime_ms} ms of downtime at the switch-over",
         source,
     )
 

@@ -46,7 +46,7 @@ def reprobe(vm: str, node: str | None = None) -> Command:
     where = () if node is None else ("--node", node)
     return Command(
         ("crm_resource", "--refresh", "--resource", vm, *where, "--force"),
-        f"clear the operation history of {vm}, and probe where it runs"
+        f"clear the operation history of {vm}, and probe where it is running"
         + (f" (only {node})" if node else ""),
         meaning=Meaning(Verb.REFRESH, (vm,), node),
     )

@@ -46,7 +46,7 @@ def unmark_for_reboot(node: str) -> Command:
 
 def mark_for_shutdown(mark: NodeMark) -> Command:
     """Store in a node attribute what the next start must know of the node's cluster services."""
-    purpose = f"remember the cluster services of {mark.node}"
+    purpose = f"record the cluster services of {mark.node}"
     return set_node_attribute(mark.node, SHUTDOWN, mark.text, purpose)
 
 

@@ -24,7 +24,7 @@ def reboot(node: str, words: Sequence[str]) -> Command:
 
 def start_units(node: str, units: Sequence[str]) -> Command:
     """Start the cluster's services on a node where they are not enabled at boot."""
-    purpose = f"start the cluster on {node}, which does not start there by itself"
+    purpose = f"start the cluster on {node}, where it does not start automatically"
     return Command(("systemctl", "start", *units), purpose, node)
 
 

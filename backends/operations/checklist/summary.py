@@ -12,8 +12,8 @@ from backends.operations.checklist.trips import Trip
 
 _SHORTFALLS = {
     Status.FAILED: "the move of {} went wrong",
-    Status.ACTIVE: "{} still on the way",
-    Status.UNKNOWN: "the state of {} is not known",
+    Status.ACTIVE: "{} still moving",
+    Status.UNKNOWN: "the state of {} is unknown",
     Status.UNDONE: "{} not moved",
 }
 
@@ -63,4 +63,4 @@ def _describe_pause(live: list[Trip]) -> str:
     pauses_ms = [trip.result.pause_ms if trip.result else None for trip in live]
     if not pauses_ms or None in pauses_ms:
         return ""  # The one that is not known may be the longest.
-    return f", longest pause {pause_text(max(each or 0 for each in pauses_ms))}"
+    return f", longest downtime {pause_text(max(each or 0 for each in pauses_ms))}"

@@ -46,7 +46,7 @@ def arrive(trip: Trip, vm: VM, node: str, result: MigrationResult | None) -> Tri
     """Return the line of a VM that has reached this node."""
     was_restarted = was_started(trip.calls, vm)
     if was_restarted and not trip.may_stop:
-        return _with_status(trip, Status.FAILED, f"was restarted, and is on {node}")
+        return _with_status(trip, Status.FAILED, f"was restarted, and is now on {node}")
     if node == trip.source:
         return _with_status(trip, Status.UNDONE, f"is back on {node}")
     if trip.wanted not in (None, node) and trip.status is not Status.DONE:
@@ -73,7 +73,7 @@ def observe_trip(trip: Trip, cluster: Cluster) -> Trip:
     if trip.may_stop and was_started(trip.calls, vm):
         return arrive(trip, vm, vm.node, None)
     # Only the operation can say that it went well.
-    return _with_status(trip, Status.ACTIVE, "checking its arrival")
+    return _with_status(trip, Status.ACTIVE, "checking that it has arrived")
 
 
 def close_trip(trip: Trip, cluster: Cluster) -> Trip:
@@ -81,7 +81,7 @@ def close_trip(trip: Trip, cluster: Cluster) -> Trip:
     vm = cluster.vm(trip.name)
     if vm is None or cluster.stale_pacemaker() is not None:
         is_known = trip.status.has_ended
-        return trip if is_known else _with_status(trip, Status.UNKNOWN, "its state is not known")
+        return trip if is_known else _with_status(trip, Status.UNKNOWN, "its state is unknown")
     if migration := cluster.migration(vm.id):
         is_queued = migration.phase is Phase.WAITING
         return _with_status(

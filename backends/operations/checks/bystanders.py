@@ -146,7 +146,7 @@ async def warn_of_stopped_storage(
         return []
     return [
         f"if a migration of {some_of([*vms])} fails, Pacemaker still stops {some_of([*needed])} "
-        "under the guest, which may kill it. A move of each VM beforehand avoids that"
+        "while the guest is running, which may kill it. To avoid that, move each VM first"
     ]
 
 

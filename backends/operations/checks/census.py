@@ -46,7 +46,7 @@ async def take_census(backend: Backend, nodes: Iterable[str]) -> Census:
         else:
             why = facts.error or facts.outputs.get(DOMAINS.name, NO_ANSWER).said
             what = f"which guests run on {node}"
-            gaps[node] = Unchecked(what, why or "no answer in time", _is_late(facts))
+            gaps[node] = Unchecked(what, why or "no response in time", _is_late(facts))
     return Census(domains, gaps)
 
 

@@ -29,8 +29,8 @@ def file_probe(path: str) -> Probe:
 def require_output(facts: Facts, domain: str, probe: str) -> str:
     """Return what a probe printed. Raises `Refused` if it failed."""
     if not (output := facts.outputs.get(probe, NO_ANSWER)).ok:
-        why = facts.error or output.said or "no answer in time"
-        raise Refused(f"what {facts.node} has of {domain} is not known: {why}")
+        why = facts.error or output.said or "no response in time"
+        raise Refused(f"cannot tell how {domain} is defined on {facts.node}: {why}")
     return output.stdout
 
 

@@ -241,8 +241,8 @@ def require_checked(doubts: Iterable[Unchecked]) -> None:
     """Raise `Refused` if a guest's data depends on one of these unanswered questions."""
     if grave := dict.fromkeys(str(each) for each in doubts if each.needs_consent):
         raise Refused(
-            f"a guest's data depends on what was not checked: {'; '.join(grave)}",
-            fix="try again, or go on without the answer: --allow-unchecked",
+            f"a guest's data may be at risk, because this was not checked: {'; '.join(grave)}",
+            fix="try again, or use --allow-unchecked to continue without these checks",
         )
 
 

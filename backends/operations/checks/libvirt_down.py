@@ -77,8 +77,8 @@ def warn_of_unknown(cluster: Cluster, actions: Sequence[Action]) -> Iterator[str
         is_unknown = node.hypervisor.state is HypervisorState.UNKNOWN and node.hypervisor.is_silent
         if is_unknown and node.name in names and node.state not in LOST:
             yield (
-                f"the state of libvirt on {node.name} is not known ({node.hypervisor.reason}). "
-                "If it is down, a start or a stop there gets the node fenced"
+                f"the state of libvirt on {node.name} is unknown ({node.hypervisor.reason}). "
+                "If libvirt is down, starting or stopping a VM there will get the node fenced"
             )
 
 

@@ -60,7 +60,7 @@ def require_known_risks(
     for risk, why in _find_risks(cluster, safeguards, held):
         if risk not in terms.risks and risk.guest not in stoppable:
             whom = "its guest" if risk.guest == risk.vm else risk.guest
-            what = f"a failed migration of {risk.vm} would stop {whom}, which the plan did not say"
+            what = f"a failed migration of {risk.vm} would stop {whom}, which was not in the plan"
             raise Refused(with_reason(what, why), fix="repeat the command, and check the new plan")
 
 

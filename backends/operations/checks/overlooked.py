@@ -32,7 +32,7 @@ async def why_overlooked(backend: Backend, vm: VM) -> str | None:
     answers = await asyncio.gather(*(_hides_guest(backend, node, vm, path) for node in nodes))
     for node, hides in zip(nodes, answers, strict=True):
         if hides:
-            return f"its guest may still run on {node}, which lacks {path}"
+            return f"its guest may still be running on {node}, which lacks {path}"
     return None
 
 

@@ -87,10 +87,10 @@ def _describe_vanished(vms: Sequence[VM], census: Census) -> Remarks:
         if not _has_vanished(vm, census):
             continue
         if vm.domain is None:
-            doubts.append(Unchecked(f"where {vm.id} runs", "the name of its domain is not known"))
+            doubts.append(Unchecked(f"where {vm.id} runs", "its domain name is unknown"))
         else:
             warnings.append(
-                f"{vm.id} no longer runs on {vm.node}: "
+                f"{vm.id} is no longer running on {vm.node}: "
                 "Pacemaker will count that as a failure, and start it"
             )
     return tuple(warnings), tuple(doubts)
@@ -156,7 +156,8 @@ def _require_as_recorded(cluster: Cluster, vms: Sequence[VM], census: Census) ->
     located = (replace(vm, found_on=census.nodes_of(vm)) for vm in vms)
     if misplaced := [vm for vm in located if contradicts(cluster, vm, vm.found_on)]:
         raise Refused(
-            f"{'; '.join(map(describe_sighting, misplaced))}: two copies would write to one disk",
+            f"{'; '.join(map(describe_sighting, misplaced))}: "
+            "two instances would write to the same disk",
             fix="; ".join(dict.fromkeys(advise_on_sighting(cluster, vm) for vm in misplaced)),
         )
 
@@ -168,8 +169,10 @@ async def _require_powered_off(backend: Backend, node: str) -> Unchecked | None:
         doubt = Unchecked(f"whether {node} is off", facts.error, needs_consent=True)
         return doubt if facts.denied or facts.timed_out else None
     guests = list_guests(facts)
-    running = f", and runs {all_of(sorted(guests))}" if guests else ""
-    raise Refused(f"{node} is not powered off: it answers{running}", fix="cut its power first")
+    running = f" and is running {all_of(sorted(guests))}" if guests else ""
+    raise Refused(
+        f"{node} is not powered off: it is responding{running}", fix="cut its power first"
+    )
 
 
 def find_released(cluster: Cluster, commands: Sequence[Command]) -> Iterator[str]:

@@ -307,7 +307,7 @@ def _describe_failing_starts(reasons: Mapping[str, str]) -> str | None:
     """Return the refusal for guests that could not start again. `reasons` has one for each VM."""
     if not reasons:
         return None
-    faults = "; ".join(f"{vm} could not start again, since {why}" for vm, why in reasons.items())
+    faults = "; ".join(f"{vm} could not start again, because {why}" for vm, why in reasons.items())
     return f"{faults}. Correct that first, or shut down with `vmferry stop {','.join(reasons)}`"
 
 
@@ -363,4 +363,4 @@ def _collect_targets(trips: Sequence[_Trip]) -> set[str]:
 
 def _describe_failure(error: Exception, within_s: float) -> str:
     """Say why the nodes could not be asked: an error, or a timeout."""
-    return error.what if isinstance(error, VmferryError) else f"no answer within {within_s:g} s"
+    return error.what if isinstance(error, VmferryError) else f"no response within {within_s:g} s"

@@ -139,8 +139,8 @@ def describe_risks(companions: Companions) -> Iterator[str]:
     parallel = companions.parallel if companions.take_turns else companions.vms
     if parallel:
         yield (
-            f"{all_of(parallel)} migrate together: if one copy fails, Pacemaker may restart the "
-            "guest of another before vmferry can guard it"
+            f"{all_of(parallel)} migrate at the same time: if one migration fails, Pacemaker may "
+            "restart another guest before vmferry can put it into maintenance mode"
         )
     for vm in dict(companions.losses):
         later = sorted(then for first, then in companions.losses if first == vm)

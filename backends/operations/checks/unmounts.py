@@ -235,7 +235,11 @@ async def _find_killed(
             kill = _describe_kill(unmount, mount, is_certain=is_certain)
             vm = cluster.vm(guest)
             state = vm and immovable_text(vm)
-            reason = f"it is {state}, and {kill}" if state else f"{kill}: no order protects it"
+            reason = (
+                f"it is {state}, and {kill}"
+                if state
+                else f"{kill}: no order constraint protects it"
+            )
             killed[guest] = Action(ActionKind.STOP, guest, node, None, reason)
         elif cluster.fencing_enabled:
             uses = "uses it" if is_certain else "may use it (not checked)"

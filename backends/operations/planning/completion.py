@@ -134,16 +134,14 @@ async def _check_logins(draft: Proposal[P]) -> Proposal[P]:
     denials = {node: reason for node, reason in zip(nodes, reasons, strict=True) if reason}
     for node, reason in denials.items():
         if node in needed:
-            refusal = (
-                f"{needed[node].program} has to run on {node}, which is out of reach: {reason}"
-            )
+            refusal = f"{needed[node].program} has to run on {node}, which is unreachable: {reason}"
             return replace(
                 draft,
                 work=replace(draft.work, commands=()),
                 refusal=refusal,
             )
     warnings = (
-        f"without a login to {node}, vmferry cannot show, tune or abort a migration from there"
+        f"without a login to {node}, vmferry cannot show, tune or abort a migration from that node"
         for node in denials
     )
     return draft.with_warnings(*warnings)
@@ -223,7 +221,7 @@ def _adopt_abandoned_records(draft: Proposal[P]) -> Proposal[P]:
     adopted = tuple(dict.fromkeys((*draft.work.adopted, *found)))
     remarks = (
         Remark(
-            f"reverts what {each.by} left on {each.resource} at {each.since}: "
+            f"reverts the settings that {each.by} left on {each.resource} at {each.since}: "
             f"{describe_settings(replace(each, prefers=None, displaced=None))}"
         )
         for each in adopted

@@ -33,7 +33,7 @@ from backends.operations.planning.proposal import (
     Work,
 )
 
-_TUNED_LATER = "each migration gets a timeout and options that fit its guest when it begins"
+_TUNED_LATER = "vmferry chooses the timeout and options for each migration when it begins"
 
 
 async def add_safeguards(draft: Proposal[P], reading: Awaitable[object]) -> Proposal[P]:
@@ -109,13 +109,13 @@ def _describe_total(proposal: AnyProposal) -> Iterator[str]:
         return  # Its own forecast is the total.
     if proposal.duration_s is not None:
         rest = ", there and back, plus the reboots" if proposal.traits.in_turns else ""
-        yield f"the migrations take {about(proposal.duration_s)}{rest}"
+        yield f"the migrations will take {about(proposal.duration_s)}{rest}"
     elif unknown := [each.vm for each in forecasts if each.copied_bytes is None or each.option]:
-        yield f"not known how long the migrations take: no forecast for {some_of(unknown)}"
+        yield f"cannot tell how long the migrations will take: no forecast for {some_of(unknown)}"
     else:
         size = bytes_text(sum(each.copied_bytes or 0 for each in forecasts))
         rest = ", there and back" if proposal.traits.in_turns else ""
-        yield f"the migrations have up to {size} to copy{rest}"
+        yield f"the migrations will copy up to {size}{rest}"
 
 
 async def _make_exact_commands(

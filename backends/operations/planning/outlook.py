@@ -24,7 +24,7 @@ from backends.operations.checks.safeguards import Safeguard, Safeguards
 from backends.operations.checks.turns import describe_risks
 
 _OPTION_TEXTS = {
-    AUTO_CONVERGE: "auto-converge, which throttles the guest if the migration needs that",
+    AUTO_CONVERGE: "auto-converge, which throttles the guest if necessary",
     PARALLEL: "parallel streams",
 }
 
@@ -108,10 +108,12 @@ def _describe_protection(planned: Sequence[Safeguard], exposed: Sequence[str]) -
     if not protected:
         return
     how_long = " for this move" if {*protected} & {*exposed} else ""
-    which = f" ({some_of(protected)})" if len(protected) < len(planned) else ""
+    everyone = "the VM" if len(planned) == 1 else "the VMs"
+    who = some_of(protected) if len(protected) < len(planned) else everyone
+    verb = "is" if len(protected) == 1 else "are"
     yield (
-        f"protected by on-fail=block{how_long}, so if a migration fails, the guest keeps "
-        f"running where it is and vmferry clears the failure{which}"
+        f"{who} {verb} protected by on-fail=block{how_long}, so if a migration fails, the guest "
+        "keeps running where it is and vmferry clears the failure"
     )
 
 
@@ -124,7 +126,7 @@ def _describe_steering(planned: Sequence[Safeguard]) -> str:
         limits = ", ".join(f"{budget} ({names})" for budget, names in budgets)
     text = f"vmferry may raise the allowed downtime to {limits}"
     if any(each.obstacle is None for each in planned):
-        text += "; a migration that cannot finish is aborted in time"
+        text += ", and will abort a migration in time if it cannot finish"
     return text
 
 

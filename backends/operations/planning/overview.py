@@ -190,10 +190,10 @@ def _derive_row(
         return replace(row, fate=Fate.FAILS, why=failure)
     if not proposal.traits.in_turns:  # In turns, every VM is meant to move more than once.
         if last.target == first.source:
-            return replace(row, fate=Fate.RETURNS, why="once the constraint of the move is removed")
+            return replace(row, fate=Fate.RETURNS, why="once the move constraint is removed")
         moves_on = last.target not in (None, first.target)
         if moves_on and not proposal.migrations.verdicts:
-            return replace(row, target=last.target, why=f"by way of {first.target}")
+            return replace(row, target=last.target, why=f"via {first.target}")
     if busy is not None:
         return replace(row, fate=Fate.BUSY, why=f"dirties {rate_text(busy.dirty_rate_bytes_per_s)}")
     return row

@@ -251,7 +251,7 @@ class Stakes(Struct, frozen=True, kw_only=True):
         if self.hazard:
             return self.hazard
         if self.stopped:
-            return f"accept the stop of {some_of(self.stopped)}"
+            return f"shut down {some_of(self.stopped)}"
         return ""
 
 
@@ -325,7 +325,7 @@ AnyProposal = Proposal[Any]
 def describe_actions(cluster: Cluster, actions: Sequence[Action]) -> tuple[Remark, ...]:
     """Return a remark for each of the scheduler's actions, those that stop a guest first."""
     if not actions:
-        return (Remark("nothing stops, and nothing moves", Level.GOOD),)
+        return (Remark("nothing will be stopped or moved", Level.GOOD),)
     remarks = []
     started = {a.resource for a in actions if a.kind is ActionKind.START and not a.is_blocked}
     for each in actions:
@@ -340,6 +340,6 @@ def _describe_action(cluster: Cluster, action: Action) -> Remark:
     """Say what Pacemaker will do, and mark it as harm if a guest stops."""
     if not stopped_guests(cluster, [action]):
         return Remark(f"Pacemaker will {action}")
-    whose = "all its guests are" if action.kind is ActionKind.FENCE else "its guest is"
+    whose = "all its guests" if action.kind is ActionKind.FENCE else "its guest"
     why = f" ({action.reason})" if action.reason and not action.is_blocked else ""
-    return Remark(f"Pacemaker will {action}: {whose} stopped{why}", Level.HARM)
+    return Remark(f"Pacemaker will {action}, which stops {whose}{why}", Level.HARM)

@@ -197,6 +197,6 @@ def _make_series_error(error: VmferryError, names: Sequence[str], failed: int) -
     if done := names[:failed]:
         texts.append(f"done for {some_of(done)}")
     if not_begun := names[failed + 1 :]:
-        texts.append(f"not begun for {some_of(not_begun)}")
+        texts.append(f"not started for {some_of(not_begun)}")
     fix = error.fix if isinstance(error, WorkflowFailed) else None
     return WorkflowFailed("; ".join(texts), fix=fix)

@@ -80,7 +80,7 @@ async def require_only_patched(
     baseline = Baseline(await run_in_thread(_patch_copy, cib, patch))
     baseline.add(await backend.configuration())
     if not await baseline.advance(commands):
-        raise Outdated("somebody else has changed the configuration meanwhile")
+        raise Outdated("somebody else has changed the configuration in the meantime")
 
 
 def _mentioned_text(command: Command) -> str:

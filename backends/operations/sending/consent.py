@@ -68,7 +68,7 @@ class ConsentChecker(Sender, frozen=True, kw_only=True):
         caused = (*actions, *diverted)
         await self.backend.wait_for_libvirt(find_acting_nodes(self.cluster, caused))
         if why := why_fenced(self.cluster, stopped) or why_start_fences(self.cluster, caused):
-            raise Refused(why, fix="get libvirt to work there first")
+            raise Refused(why, fix="fix libvirt on that node first")
         if why := why_target_is_fenced(self.cluster, actions, stopped):
             raise Refused(why)
 

@@ -77,5 +77,5 @@ class SignOfLife:
             await self._backend.show_life(self.run, is_running=is_running)
         except VmferryError as error:
             logging.warning(
-                "cannot tell the cluster that operation %s still runs: %s", self.run, error
+                "cannot tell the cluster that operation %s is still running: %s", self.run, error
             )

@@ -65,7 +65,7 @@ class HistoryCleaner:
             stays = await self._delete_in_bulk(stays)
         for vm, node in stays:
             if self._run.cluster.migrations:
-                raise Outdated("a migration has begun meanwhile")
+                raise Outdated("a migration has started in the meantime")
             await self._send(history_commands.clear_node_history(vm, node), vm)
         await self._wait_for_probes(stays)
 

@@ -418,5 +418,5 @@ def _make_contention_error() -> Refused:
     """Return the refusal of a write that other changes have overtaken at every attempt."""
     return Refused(
         f"the configuration keeps changing: {_ATTEMPTS} attempts to write it came too late",
-        fix="find out what keeps changing it: `vmferry watch`",
+        fix="run `vmferry watch` to find out what keeps changing it",
     )

@@ -112,7 +112,7 @@ class Sender(Waiter, frozen=True):
                 while not await self.until(has_no_migration, within_s=STUCK_AFTER_S, idle=True):
                     require_progress(self.cluster)
             if silence := (await self.backend.wait_for_answer()).stale_pacemaker():
-                raise Unreachable(f"Pacemaker does not answer on any node: {silence.reason}")
+                raise Unreachable(f"Pacemaker is not responding on any node: {silence.reason}")
             await self.backend.catch_up()
             if expects_migration(self.cluster, self.life.run):
                 await self.until(
@@ -162,7 +162,7 @@ class Sender(Waiter, frozen=True):
                 # Pacemaker's tools may be allowed, and they write no record.
                 remaining = list(write.wanted)
             if remaining and self.cluster.migrations and not was_migrating:
-                raise Outdated("a migration has begun meanwhile")
+                raise Outdated("a migration has started in the meantime")
         for command in remaining:
             await self._send_tool_command(command, write.stage)
 

@@ -154,8 +154,8 @@ def require_progress(cluster: Cluster) -> None:
         cause = require_vm(cluster, likeliest)
         state = "in maintenance mode" if cause.maintenance else "blocked"
         raise Refused(
-            f"the migration of {vm} does not end, because {cause.id} is {state}",
-            fix=f"`vmferry abort {cause.id}` finds out where it runs",
+            f"the migration of {vm} cannot finish, because {cause.id} is {state}",
+            fix=f"`vmferry abort {cause.id}` finds out where it is running",
         )
 
 
@@ -164,5 +164,5 @@ def why_unpredictable(cluster: Cluster, actions: Iterable[Action]) -> str | None
     predicts a restart for any change to that VM, so the plan would be wrong."""
     for action in actions:
         if cluster.migration(action.resource) is not None:
-            return f"this concerns {action.resource}, which is migrating; wait until it has arrived"
+            return f"this affects {action.resource}, which is migrating; wait until it has arrived"
     return None

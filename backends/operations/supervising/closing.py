@@ -105,7 +105,7 @@ class ClosingCheck:
             concerned.update(self._supervisor.edited)
         surprises = await self._judge_guests() | await find_copies(self._backend, concerned)
         if surprises:
-            fix = f"`vmferry why {next(iter(surprises))}` says what happened"
+            fix = f"`vmferry why {next(iter(surprises))}` explains what happened"
             texts = [*surprises.values()]
             if self._subject not in surprises and (own := self._ledger.describe(self._subject)):
                 texts.append(own)
@@ -210,7 +210,7 @@ class ClosingCheck:
         )
         if not has_settled:
             raise WorkflowFailed(
-                f"it is not known whether all guests keep running: {doubt}",
+                f"cannot tell whether all guests are still running: {doubt}",
                 fix="`vmferry status` shows their state",
             )
 
@@ -242,7 +242,7 @@ class ClosingCheck:
         `TimedOut` if Pacemaker does not answer."""
         cluster = self._backend.cluster
         if silence := cluster.stale_pacemaker():
-            raise TimedOut(f"Pacemaker does not answer on any node: {silence.reason}")
+            raise TimedOut(f"Pacemaker is not responding on any node: {silence.reason}")
         self._observe(cluster)
         busy = (*cluster.busy_resources, *(each.vm for each in cluster.migrations))
         return self._select_awaited((*busy, *self._ledger.missing().difference(self._consented)))

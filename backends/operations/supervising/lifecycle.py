@@ -174,12 +174,12 @@ def _require_all_reverted(run: Run) -> None:
     the record of one is unreadable."""
     for record in run.records:
         if record.unreadable:
-            what = f"{record.resource} keeps {describe_settings(record)}"
+            what = f"{record.resource} still has {describe_settings(record)}"
             raise WorkflowFailed(what, fix=advise_on_unreadable(record))
     left = [each for each in run.records if each.settings and _is_safeguard_left(each)]
     if left:
-        what = "; ".join(f"{each.resource} keeps {describe_settings(each)}" for each in left)
-        fix = f"`vmferry clear {left[0].cause}` takes that back once it is safe"
+        what = "; ".join(f"{each.resource} still has {describe_settings(each)}" for each in left)
+        fix = f"`vmferry clear {left[0].cause}` reverts that once it is safe"
         raise WorkflowFailed(what, fix=fix)
 
 
@@ -223,8 +223,8 @@ async def _wait_for_migrations(backend: Backend, vms: Collection[str]) -> None:
         cluster = await backend.wait_for_answer(within_s=BEGINS_WITHIN_S)
         if cluster.stale_pacemaker() is not None:
             raise WorkflowFailed(
-                "the settings for the migrations remain, since Pacemaker does not answer",
-                fix="vmferry takes them back at its next start",
+                "the temporary migration settings remain, because Pacemaker is not responding",
+                fix="vmferry will revert them the next time it starts",
             )
         if is_busy(cluster):
             idle_limit.restart()
@@ -281,13 +281,13 @@ async def _finish_supervision(run: Run, intent: SupervisionIntent) -> None:
     """Go on with an interrupted supervision, until its settings are reverted."""
     async with supervise(run, await _recall_safeguards(run, intent)):
         pass
-    run.say(Stage.DONE, "the settings for the migrations have been reverted")
+    run.say(Stage.DONE, "the temporary migration settings have been reverted")
 
 
 def _describe_supervision(intent: SupervisionIntent) -> str:
     """Say what is left to do for an interrupted supervision."""
     names = ", ".join(each.vm for each in intent.protected)
-    return f"taking back the migration settings{f' of {names}' if names else ''}"
+    return f"reverting the migration settings{f' of {names}' if names else ''}"
 
 
 SUPERVISE = OperationSpec(SupervisionIntent, _describe_supervision, _finish_supervision, Order.LAST)

@@ -69,4 +69,4 @@ class ReplicaWatch:
                 f"neither {source} nor {target} reports the state of DRBD for {vm}",
                 fix="run `drbdadm status` on both nodes",
             )
-        return f"the replica of {vm} on {target} is not current: {state[0]}" if state else None
+        return f"the replica of {vm} on {target} is not up to date: {state[0]}" if state else None

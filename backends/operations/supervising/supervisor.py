@@ -369,9 +369,9 @@ def _describe_progress(
     migration = cluster.migration(vm.id)
     copies = [m for m in cluster.migrations if m.vm in ahead and m.phase is Phase.COPYING]
     if silence := cluster.stale_pacemaker():
-        text = f"no node answers: {silence.reason}"
+        text = f"no node is responding: {silence.reason}"
     elif copies and (migration is None or migration.phase is Phase.WAITING):
-        text = f"{vm.id} waits for {copies[0].vm}: {progress_text(copies[0])}"
+        text = f"{vm.id} is waiting for {copies[0].vm}: {progress_text(copies[0])}"
         return Progress(copies[0].vm, Stage.FOLLOWING, text, copies[0])
     elif migration is None and (failed_migration(vm) or is_guarded_after_migration(vm)):
         text = f"the migration of {vm.id} has stopped"  # Pacemaker counts it on both nodes now.

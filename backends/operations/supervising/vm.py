@@ -351,7 +351,7 @@ class SupervisedVM:
         self, migration: Migration, copy: Copy, cause: AbortCause | None
     ) -> WorkflowFailed:
         """Return the error that tells the operator why the migration was aborted."""
-        aborted = f"the migration of {self.id} was aborted, since"
+        aborted = f"the migration of {self.id} was aborted, because"
         if cause is AbortCause.STALE_REPLICA:
             return WorkflowFailed(
                 f"{aborted} {copy.stale_replica}", fix="repair DRBD: see `vmferry doctor`"
@@ -434,7 +434,9 @@ class SupervisedVM:
         now = self.run.cluster.vm(vm.id)
         has_retried = runs_on_after_failure(vm) == failed.node and vm.id in self.run.safeguards.tied
         if has_retried and now and _has_migrated(vm, now, failed.target):
-            self.run.say(Stage.FOLLOWING, f"{vm.id} has reached {failed.target} at the second try")
+            self.run.say(
+                Stage.FOLLOWING, f"{vm.id} has reached {failed.target} on the second attempt"
+            )
         elif is_move:
             self._record_failure(error, is_claimed=True)
             self.end_claim(MoveOutcome.BLOCKED)
@@ -450,7 +452,7 @@ class SupervisedVM:
 
         async def check() -> Sequence[Action]:
             if holds != self._list_futile_holds(self.run.cluster):
-                raise Refused("the resources in maintenance mode have changed meanwhile")
+                raise Refused("the resources in maintenance mode have changed in the meantime")
             return await self.run.require_release(holds, source=self._source)
 
         with suppress(Refused):  # it is tried again, and the last line names what is left
@@ -469,7 +471,7 @@ class SupervisedVM:
         except VmferryError as error:
             why = f"DRBD could not be checked ({error.text})"
         if why is not None and not is_disconnected_anyway(run.cluster, source):
-            what = f"{vm.id} has migrated to {target}, and may have old data there: {why}"
+            what = f"{vm.id} has migrated to {target}, and may have stale data there: {why}"
             fix = "check DRBD on both nodes before you reconnect them: see `vmferry doctor`"
             self._record_failure(WorkflowFailed(what, fix=fix), is_claimed=is_move)
         if end is MoveOutcome.MOVED:

@@ -138,7 +138,7 @@ def test_the_fencing_of_a_node_that_answers_is_not_confirmed(settled_lab: Lab, r
     lab.run("charlie", "sh", "-c", "kill -9 $(cat /run/corosync.pid)")
     failed = "fence_history/fence_event[@status='failed']"
     lab.wait(lambda: lab.crm_mon().find(failed) is not None, PATIENCE_S, "the fencing fails")
-    with pytest.raises(AssertionError, match="it answers, and runs app1"):
+    with pytest.raises(AssertionError, match="it is responding and is running app1"):
         run("confirm-fencing charlie --powered-off")
 
 
@@ -147,7 +147,9 @@ def test_guest_moved_by_hand_gets_no_second_instance(settled_lab: Lab, run: Run)
     before = running_guests(lab)
     run("maintenance cluster")
     lab.run("alpha", "virsh", "migrate", "--live", "--unsafe", "web2", "qemu+tcp://bravo/system")
-    with pytest.raises(AssertionError, match="web2 runs on bravo, but Pacemaker has it on alpha"):
+    with pytest.raises(
+        AssertionError, match="web2 is running on bravo, but Pacemaker reports it on alpha"
+    ):
         run("maintenance cluster --end")
     run("refresh web2")
     run("maintenance cluster --end")

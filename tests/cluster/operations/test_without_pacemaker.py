@@ -40,7 +40,7 @@ async def test_a_guest_that_pacemaker_finds_nowhere_is_not_started_a_second_time
     async with connect("charlie") as backend:
         await asyncio.to_thread(lab.stop_pacemaker, home)
         [left] = interrupted(backend, journal)
-        with pytest.raises(WorkflowFailed, match=f"it may still run on {home}"):
+        with pytest.raises(WorkflowFailed, match=f"it may still be running on {home}"):
             await carry_out(resume, backend, left)
         assert found(backend, "web1").maintenance
         lab.start_pacemaker(home)

@@ -237,7 +237,7 @@ def test_a_guest_that_libvirt_would_resume_is_refused(run, world, probe, answer,
 def test_adopt_does_not_warn_of_the_autostart_that_it_turns_off(run, world):
     world.state.hosts["charlie"].tells["defined domains"] = "#autostart\nwiki\n"
     plan = run("adopt wiki --dry-run")
-    assert "autostart off" in plan and "the doctor:" not in plan
+    assert "disable libvirt's autostart" in plan and "the doctor found:" not in plan
 
 
 def test_a_first_start_that_discards_saved_memory_needs_consent(run, world, equip):
@@ -260,7 +260,7 @@ def test_a_guest_is_kept_from_nodes_that_lack_what_it_needs(run, world):
     for node in ("alpha", "bravo"):
         world.state.hosts[node].tells["devices"] = "link lo\n"
     said = run("adopt wiki --yes")
-    assert "it can run only on charlie" in said and "br0" in said
+    assert "the VM can run only on charlie" in said and "br0" in said
     run("migrate wiki alpha --yes --allow-reboot", REFUSED)
 
 
@@ -273,9 +273,11 @@ def test_an_offline_node_needs_consent_and_never_gets_the_guest(run, world):
 
 
 OBSTACLES = {
-    "runs twice": lambda w: setattr(w.state.unmanaged["wiki"], "found_on", ("alpha", "charlie")),
+    "is running twice": lambda w: setattr(
+        w.state.unmanaged["wiki"], "found_on", ("alpha", "charlie")
+    ),
     "is not overwritten": lambda w: setattr(w.state.hosts["bravo"], "files", {FILE: "<mine/>"}),
-    "is not known": lambda w: w.stop_libvirt("bravo"),
+    "cannot tell how wiki is defined": lambda w: w.stop_libvirt("bravo"),
     "enable-startup-probes": lambda w: setattr(w.state, "startup_probes", False),
     "charlie is in maintenance": lambda w: setattr(w.state.hosts["charlie"], "maintenance", True),
 }
@@ -387,7 +389,7 @@ def test_no_migration_is_allowed_while_no_transport_works(run, world, monkeypatc
     monkeypatch.setattr(
         probes, "answer", lambda *it: denied if it[2].name.startswith("transport") else usual(*it)
     )
-    assert "left to you" in run(f"fix {BARE} --yes", FAILED)
+    assert "fix by hand" in run(f"fix {BARE} --yes", FAILED)
     guest = world.guest(BARE)
     assert (guest.allow_migrate, guest.migration_parameters) == (False, {})
 
@@ -397,4 +399,4 @@ def test_a_vm_that_its_group_would_restart_is_not_called_fit(run):
 
 
 def test_a_release_names_the_dependents_first(run, world):
-    assert run("release api --yes").splitlines()[1].endswith("no longer will: cache")
+    assert run("release api --yes").splitlines()[1].endswith("no longer depend on api: cache")

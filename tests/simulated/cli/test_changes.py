@@ -167,7 +167,7 @@ def test_undo_lifts_a_ban_and_then_moves_the_vm_back(vmferry: Vmferry) -> None:
         return ended
 
     on_the_same_cluster("ban", "web1", "alpha")
-    assert "once more to move web1 back to alpha" in on_the_same_cluster("undo").err
+    assert "again to move web1 back to alpha" in on_the_same_cluster("undo").err
     plan, *_, end = lines(on_the_same_cluster("undo").out)
     assert (plan.change, plan.stopped, end.node) == ("move back", [], "alpha")
 

@@ -98,7 +98,7 @@ def test_after_a_stop_the_summary_tells_running_migrations_from_vms_that_stay():
     cluster = end_of(copying())
     closed = close(checklist_of(cluster, "web1", "gitlab"), cluster, has_failed=False)
     assert summarize(closed, 5) == (
-        "0 of 2 VMs moved live in 5 s; web1 still on the way; gitlab not moved"
+        "0 of 2 VMs moved live in 5 s; web1 still moving; gitlab not moved"
     )
 
 

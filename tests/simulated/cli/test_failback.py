@@ -216,6 +216,6 @@ def test_an_evacuation_that_was_abandoned_after_its_standby_is_finished(site, mo
         site.type(f"evacuate {NODE}", code=130)
     site.world.advance(60)
     assert site.world.state.constraints
-    assert "reverts what" in site.type(f"evacuate {NODE}")
+    assert "reverts the settings that" in site.type(f"evacuate {NODE}")
     assert not site.world.state.constraints and not site.backend.cluster.records
     assert "nothing to do" in site.type(f"evacuate {NODE}")

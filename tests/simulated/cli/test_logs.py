@@ -65,7 +65,9 @@ def test_what_cannot_be_read_goes_to_stderr(vmferry: Vmferry) -> None:
     backend = SimulatedBackend(3, 12, 1, 0, "calm")
     backend.world.state.hosts["bravo"].log_remarks = ("denied corosync /var/log/c.log",)
     ended = vmferry("logs", on=backend)
-    assert "! bravo: your login may not read /var/log/c.log — log in as root" in ended.err
+    assert (
+        "! bravo: your account is not allowed to read /var/log/c.log — log in as root" in ended.err
+    )
 
 
 @pytest.mark.parametrize(

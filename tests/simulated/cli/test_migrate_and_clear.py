@@ -67,7 +67,7 @@ def test_preview_of_a_reboot_says_so_with_the_reason(vmferry: Vmferry) -> None:
     ended = vmferry("preview", "legacy-erp", "bravo", on=calm())
     assert ended.code == 0
     assert ended.out.startswith("legacy-erp → bravo: REBOOT\n")
-    assert ": legacy-erp would be stopped and started again" in ended.out
+    assert ", so legacy-erp would be shut down and started again" in ended.out
 
 
 @pytest.mark.parametrize("command", ["preview", "migrate"])
@@ -93,7 +93,7 @@ def test_migrate_goes_to_the_proven_end_and_leaves_no_constraint(vmferry: Vmferr
     backend = calm()
     ended = vmferry("migrate", "web1", "bravo", "--yes", on=backend)
     assert (ended.code, ended.out) == (0, "")
-    assert "web1 is on bravo: " in ended.err
+    assert "web1 is now running on bravo: " in ended.err
     assert place(backend, "web1") == "bravo"
     assert not [c for vm in end_of(backend).vms for c in vm.constraints]
 
@@ -251,7 +251,7 @@ def test_yes_at_the_prompt_moves_with_progress_on_one_line(home: Path) -> None:
         terminal.type("y\n")
         assert terminal.end() == 0
     assert "\x1b[J" in terminal.written and "web1 ━" in terminal.written
-    assert "web1 is on bravo: " in terminal.written
+    assert "web1 is now running on bravo: " in terminal.written
 
 
 @pytest.mark.parametrize("typed", ["\n", "n\n", "\x04", "web1\n"])
@@ -265,11 +265,11 @@ def test_anything_but_yes_changes_nothing(home: Path, typed: str) -> None:
 
 def test_a_reboot_takes_the_name_of_the_vm_and_not_a_yes(home: Path) -> None:
     with on_terminal(home, "migrate", "legacy-erp", "bravo", speed=20) as terminal:
-        terminal.until_writes("Type legacy-erp to accept the stop of legacy-erp: ")
+        terminal.until_writes("Type legacy-erp to shut down legacy-erp: ")
         terminal.type("yes\n")
         assert terminal.end() == 4
     with on_terminal(home, "migrate", "legacy-erp", "bravo", speed=20) as terminal:
-        terminal.until_writes("Type legacy-erp to accept the stop of legacy-erp: ")
+        terminal.until_writes("Type legacy-erp to shut down legacy-erp: ")
         terminal.type("legacy-erp\n")
         assert terminal.end() == 0
 

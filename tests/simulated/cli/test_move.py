@@ -84,5 +84,5 @@ def test_an_address_that_two_guests_have_names_neither(
 
 def test_a_preview_has_no_word_of_bans_and_no_line_for_the_timeout(vmferry):
     shown = vmferry("preview", "web1", "bravo", on=calm()).out
-    assert "remove the constraint of the move of web1" in shown
+    assert "remove the constraint that moved web1" in shown
     assert "bans" not in shown and "for this move only" not in shown

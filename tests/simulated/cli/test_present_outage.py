@@ -119,7 +119,7 @@ def test_storage_that_fails_to_start_is_the_cause_for_the_guests_on_it(vmferry):
 def test_a_guest_that_libvirt_does_not_find_is_not_said_to_run(vmferry):
     vm = VM("gitlab", VMState.BLOCKED, "gitlab", "alpha", ("alpha",), missing=True)
     said = vmferry("why", "gitlab", on=StillBackend(replace(WELL, vms=(vm,)))).out
-    assert "libvirt does not find its guest" in said and "runs on" not in said
+    assert "libvirt cannot find its guest" in said and "is running on" not in said
 
 
 def test_status_promises_no_live_move_that_it_has_not_checked(vmferry):
@@ -148,7 +148,7 @@ def starting(for_s, lease="", **more):
 
 @pytest.mark.parametrize("words", [("status",), ("check", "--quick"), ("why", "gitlab")])
 @pytest.mark.parametrize(
-    ("lease", "cause"), [("", "has not finished"), (" ADD", "waits for a sanlock lease")]
+    ("lease", "cause"), [("", "has not finished"), (" ADD", "is waiting for a sanlock lease")]
 )
 def test_a_guest_is_down_while_its_start_waits(vmferry, words, lease, cause):
     first = vmferry(*words, on=starting(100, lease)).out.splitlines()[0]
@@ -179,7 +179,7 @@ def is_starting(guest):
 )
 def test_a_coming_reboot_is_reported_first_with_what_prevents_it(vmferry, words, scenario, step):
     lead = vmferry(*words, on=after(scenario, 25)).out.partition("\n\n")[0]
-    assert lead.removeprefix("CRITICAL - demo: ").startswith("REBOOT of web1 in")
+    assert lead.removeprefix("CRITICAL - demo: ").startswith("web1 will be REBOOTED in")
     assert step in lead and ("vmferry abort" in lead) == (scenario == "stubborn")
 
 
@@ -206,7 +206,7 @@ def test_a_lost_quorum_has_advice_for_nodes_that_stay_dead(vmferry):
     said = vmferry("status", on=after("quorum-loss", 80)).out
     assert said.index("power of charlie and delta is off") < said.index("corosync-quorumtool -e 2")
     plan = vmferry("confirm-fencing", "delta", "--dry-run", on=after("quorum-loss", 80)).out
-    assert "stay down until the cluster has quorum" in plan and "nothing moves" not in plan
+    assert "stay down until the cluster has quorum" in plan and "stopped or moved" not in plan
 
 
 def test_an_offline_node_is_reported_with_its_fencing_and_the_next_step(vmferry):

@@ -17,5 +17,5 @@ class Slow(SimulatedBackend):
 def test_why_tells_what_it_knows_without_the_scheduler(vmferry: Vmferry) -> None:
     ended = vmferry("why", "web1", on=Slow(speed=0, scenario="calm"))
     assert ended.code == 0
-    assert "web1 runs on alpha" in ended.out
-    assert "the scores are not known: crm_simulate gave no answer within 60 s" in ended.out
+    assert "web1 is running on alpha" in ended.out
+    assert "the scores are unknown: crm_simulate gave no answer within 60 s" in ended.out

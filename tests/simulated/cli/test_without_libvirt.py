@@ -46,7 +46,10 @@ def test_refresh_is_refused_only_if_the_agent_cannot_find_the_process(vmferry, e
 
 @pytest.mark.parametrize(
     ("is_down", "code", "said"),
-    [(True, 4, "libvirt is down on alpha"), (False, 0, "a stop there gets the node fenced")],
+    [
+        (True, 4, "libvirt is down on alpha"),
+        (False, 0, "stopping a VM there will get the node fenced"),
+    ],
 )
 def test_stop_asks_the_node_if_libvirts_state_is_unknown(vmferry, monkeypatch, is_down, code, said):
     unknown = LibvirtStatus(HypervisorState.UNKNOWN, "no tunnel", 1.0)

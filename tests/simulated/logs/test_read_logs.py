@@ -161,7 +161,7 @@ async def test_a_log_that_may_not_be_read_says_so_and_the_others_are_read() -> N
         reader = Reader(backend)
         await reader.run()
         said = {gap.node: str(gap) for gap in reader.portions[-1].gaps}
-        assert "may not read /var/log/c.log" in said["bravo"]
+        assert "not allowed to read /var/log/c.log" in said["bravo"]
         assert "charlie" in said and reader.log.lines
 
 

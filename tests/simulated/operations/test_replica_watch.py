@@ -60,7 +60,7 @@ async def test_status_of_either_end_reveals_a_split(backend, watch, hanging):
 
 async def test_split_is_found_without_an_earlier_check(backend):
     replicas.on_drbd(backend, VM, replicas.split(SOURCE))
-    assert "on bravo is not current" in await ReplicaWatch(backend).find_stale(*MOVE)
+    assert "on bravo is not up to date" in await ReplicaWatch(backend).find_stale(*MOVE)
 
 
 async def test_stopping_drbd_on_the_source_leaves_the_target_current(backend, watch):

@@ -123,7 +123,7 @@ async def test_a_series_that_fails_says_how_far_it_got(journal):
 
         backend.writer = HookedWriter(backend.writer, refuse_web2)
         error = await failure_of(confirm(proposal))
-        assert "done for web1; not begun for vpn" in str(error)
+        assert "done for web1; not started for vpn" in str(error)
         assert stopped(backend) == {"web1", "staging"}
 
 

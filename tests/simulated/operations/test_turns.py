@@ -58,7 +58,7 @@ async def test_both_companions_keep_running_together_after_a_failure(
 async def test_colleague_reverts_an_abandoned_migration_order(backend, journal, tmp_path):
     before = await configured(backend)
     await cut_short(
-        lambda said: "waits for dns1" in said.text, move, backend, "web1", "bravo", journal
+        lambda said: "waiting for dns1" in said.text, move, backend, "web1", "bravo", journal
     )
     await backend.advance(300)
     assert b"vmferry-web1-turn" in await backend.configuration()
@@ -94,7 +94,7 @@ async def test_a_restart_that_the_plan_warned_of_is_reported_as_such(journal):
         evacuation = carry_out(evacuate, backend, "alpha", EvacuationWay.STANDBY, journal)
         error = await failure_of(evacuation)
         assert "after the failed migration of web1, as the plan had warned" in str(error)
-        assert "without your consent" not in str(error)
+        assert "without your confirmation" not in str(error)
 
 
 async def test_giving_up_a_standby_migration_spares_the_dependent_vm(journal):

@@ -50,7 +50,7 @@ async def test_maintenance_needs_no_word_because_nothing_stops(
     async with at_the_app(backend, journal) as operator:
         operator.board.select("web1")
         await operator.press("H")
-        await operator.until_sees("nothing stops, and nothing moves")
+        await operator.until_sees("nothing will be stopped or moved")
         await operator.press("enter")
         await operator.until(lambda: found(backend, "web1").maintenance, "maintenance")
 

@@ -72,7 +72,7 @@ async def test_the_cluster_is_examined_by_itself_and_4_shows_what_was_found(
             assert operator.sees(check), check
         assert operator.at("✖ error")[1] < operator.at("⚠ warning")[1] < operator.at("✔ ok")[1]
         assert operator.sees("alpha: charlie resolves to 127.0.1.1")
-        assert operator.sees("why: a migration to the node of that name goes to its own source")
+        assert operator.sees("why: a migration to that node connects back to the source node")
         assert operator.sees("→ on alpha, in /etc/hosts: 10.0.0.13 charlie")
         assert not operator.sees("vmferry can do this"), "it changes no file on a node"
         await operator.press("down", "down")
@@ -90,7 +90,7 @@ async def test_a_fix_is_shown_before_it_is_sent_and_afterwards_the_finding_is_go
         await at_the_doctor(operator)
         await propose(operator, "resource: allow-migrate", "Fix legacy-erp: allow-migrate")
         assert operator.sees(ALLOW)
-        assert operator.sees("nothing stops, and nothing moves")
+        assert operator.sees("nothing will be stopped or moved")
         assert not writes(operator)
         await confirm(operator)
         await until_fixed(operator, "resource: allow-migrate")
@@ -136,7 +136,7 @@ async def test_what_restarts_a_guest_waits_by_default_until_its_vm_stops(
         before = boots(operator)
         await at_the_doctor(operator)
         await propose(operator, "resource: migration_downtime", "Fix web1: migration_downtime")
-        assert operator.sees("it stops the guest of web1")
+        assert operator.sees("now stops the guest of web1")
         assert operator.sees("At its next stop")
         await confirm(operator)
         await operator.until_sees("Waiting")
@@ -310,7 +310,7 @@ async def test_findings_fixes_and_keys_are_in_sight_on_any_terminal(
     async with at_the_app(unfit, journal, size=size) as operator:
         await at_the_doctor(operator)
         assert operator.sees("✖ error")
-        assert operator.sees("why: a migration to the node of that name")
+        assert operator.sees("why: a migration to that node")
         assert operator.sees("f Fix")
         await operator.press("down", "down", "f")
         await operator.until_sees("Fix web1: migration_transport")

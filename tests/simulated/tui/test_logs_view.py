@@ -129,7 +129,9 @@ async def test_what_cannot_be_read_is_said(backend: SimulatedBackend, journal: J
     backend.world.state.hosts["bravo"].log_remarks = ("denied corosync /var/log/c.log",)
     async with at_the_app(backend, journal, size=(140, 40)) as operator:
         await operator.open("logs")
-        await operator.until_sees("bravo: your login may not read /var/log/c.log — log in as root")
+        await operator.until_sees(
+            "bravo: your account is not allowed to read /var/log/c.log — log in as root"
+        )
 
 
 async def test_filter_source_and_level(backend: SimulatedBackend, journal: Journal) -> None:

@@ -16,7 +16,7 @@ BANS = [
     f'<rsc_location id="cli-ban-web-on-{node}" rsc="web" node="{node}" score="-INFINITY"/>'
     for node in ("bravo", "charlie")
 ]
-NO_LOGS = "when exactly web went down: the time given is when Pacemaker noticed it"
+NO_LOGS = "when exactly web went down: the time shown is when Pacemaker noticed it"
 
 
 async def of_a_vm_down_with_its_node(site: Folders) -> Explanation:

@@ -77,7 +77,7 @@ async def test_damaged_files_are_named_and_the_rest_goes_on(site: Folders) -> No
     assert [each.at for each in await archive.read(archive.files)] == [1000.0]
     said = [archive.damaged[file] for file in archive.files[1:]]
     for number, word in enumerate(
-        ("cut off", "damaged", "not a CIB", "not XML", "cut off", "gone")
+        ("truncated", "damaged", "not a CIB", "not XML", "truncated", "gone")
     ):
         assert word in said[number] and f"pe-input-{number + 2}.bz2 of alpha" in said[number]
 

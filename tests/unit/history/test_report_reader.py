@@ -145,8 +145,8 @@ def test_a_cib_that_was_saved_on_windows_opens(tmp_path, encoding):
     ("data", "said"),
     [
         (b"", "is in another format"),
-        (cib()[:-20], "is cut off or damaged"),
-        (pe_input(THEN)[:-20], "is cut off"),
+        (cib()[:-20], "is truncated or damaged"),
+        (pe_input(THEN)[:-20], "is truncated"),
         (b"\x28\xb5\x2f\xfd", "unpack it with `tar --zstd -xf`"),
         (b"PK\x03\x04", "unpack it with `unzip`"),
     ],
@@ -163,7 +163,7 @@ def test_a_truncated_archive_gives_what_comes_before_the_cut(tmp_path, compressi
     path = pack(tmp_path / "report", [LIVE, *INPUTS[:2], noise, INPUTS[2]], compression)
     os.truncate(path, 100_000)
     assert len(read_report(path).inputs) == 2
-    assert "is cut off in or after 'top/alpha/core'" in read_with_caps(path)
+    assert "is truncated in or after 'top/alpha/core'" in read_with_caps(path)
 
 
 def test_a_damaged_input_or_header_costs_only_that_file(tmp_path):
@@ -190,7 +190,7 @@ def test_names_and_links_in_an_archive_never_reach_the_disk(tmp_path):
     ]
     path = pack(tmp_path / "report", members)
     assert read_report(path).cib == cib(2)
-    assert read_with_caps(path) == "('??2J/cib.xml is cut off or damaged',)\n"
+    assert read_with_caps(path) == "('??2J/cib.xml is truncated or damaged',)\n"
     assert sorted(tmp_path.iterdir()) == [outside, path]
 
 

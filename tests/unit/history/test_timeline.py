@@ -149,4 +149,4 @@ def test_a_node_lost_without_fencing_is_told_as_the_danger_that_it_is() -> None:
     )
     (lost,) = build_timeline([taken(before, 990), taken(after, 1010, "pe-input-2.bz2")])
     assert (lost.kind, lost.node, lost.severity) == ("node-lost", "alpha", Severity.BAD)
-    assert "nothing fences it" in lost.text and "must be fenced" not in lost.text
+    assert "will not be fenced" in lost.text and "must be fenced" not in lost.text

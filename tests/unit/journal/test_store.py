@@ -319,7 +319,7 @@ def no_locks(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_a_file_system_without_locks_is_named_and_no_file_is_left(
     journal: Journal, tmp_path: Path
 ) -> None:
-    with pytest.raises(BadConfiguration, match="has no locks") as error:
+    with pytest.raises(BadConfiguration, match="does not support locks") as error:
         journal.create_entry(INTENT)
     assert "XDG_STATE_HOME" in str(error.value)
     assert not list(tmp_path.rglob("*.jsonl"))

@@ -165,7 +165,7 @@ def _describe_held_vm(cluster: Cluster, vm: VM) -> str:
     """Say where the guest runs, as far as a probe can tell."""
     if _is_on_unprobed_node(cluster, vm):
         return f"{vm.id} was last seen on {vm.node}"
-    return f"{vm.id} runs on {vm.node or 'no node'}"
+    return f"{vm.id} is running on {vm.node or 'no node'}"
 
 
 def _came_too_late(intent: RescueIntent, vm: VM) -> bool:
@@ -229,7 +229,7 @@ def report_result(run: Run, intent: RescueIntent, found: VM, now: VM, removed: s
         what = f"{vm} was recovered, but its next migration failed too"
         raise WorkflowFailed(what, fix=f"`vmferry why {vm}` shows the cause")
     if vm in intent.confirmed and found.node is None:
-        text = f"the guest of {vm} had ended; Pacemaker manages it again: {standing_text(now)}"
+        text = f"the guest of {vm} had ended; Pacemaker is managing it again: {standing_text(now)}"
     else:
         _require_guest_survived(run, intent, found, now)
         text = _describe_place(intent, found, now)
@@ -239,10 +239,10 @@ def report_result(run: Run, intent: RescueIntent, found: VM, now: VM, removed: s
         if removed:
             run.report(note(vm, removed.removeprefix("; ")))
     if now.maintenance:
-        why = "It was in maintenance mode before, and stays"
+        why = "It was already in maintenance mode, and still is"
         if now.own_maintenance != intent.maintenance:
-            why = "Somebody has put it into maintenance mode meanwhile, and that stays"
-        text = f"{text.removesuffix('.')}. {why}: `vmferry maintenance {vm} --end`"
+            why = "Somebody has put it into maintenance mode in the meantime, and it is still in it"
+        text = f"{text.removesuffix('.')}. {why}. To end that, run `vmferry maintenance {vm} --end`"
     run.entry.close(f"on {now.node}")
     run.say(Stage.DONE, text)
 
@@ -271,15 +271,17 @@ def _require_guest_survived(run: Run, intent: RescueIntent, found: VM, now: VM) 
     run.entry.close("restarted")
     if now.node:
         raise WorkflowFailed(f"{intent.vm} was restarted; it is {now.state.value} on {now.node}")
-    why = ", as somebody has set target-role=Stopped" if now.is_disabled else ""
-    raise WorkflowFailed(f"the guest of {intent.vm} was stopped{why}; Pacemaker manages it again")
+    why = ", because somebody has set target-role=Stopped" if now.is_disabled else ""
+    raise WorkflowFailed(
+        f"the guest of {intent.vm} was stopped{why}; Pacemaker is managing it again"
+    )
 
 
 def _describe_place(intent: RescueIntent, found: VM, now: VM) -> str:
     """Say where a rescue has left a VM that came to no harm. `found`: the VM after its probe."""
     vm = intent.vm
     if now.node is None:
-        return f"{vm} is stopped, and Pacemaker manages it again"
+        return f"{vm} is stopped, and Pacemaker is managing it again"
     if intent.kind == RescueMode.ABORT and now.node != intent.source:
         return f"too late to abort: {vm} has moved live to {now.node}, and was not restarted"
     if _came_too_late(intent, found):

@@ -119,8 +119,9 @@ async def hold_bystanders(run: Run, intent: RescueIntent) -> None:
         if not _is_all_fenced(run.cluster):
             raise Outdated(f"{name} is in maintenance mode, and a node has not been fenced yet")
         raise WorkflowFailed(
-            f"{name} stays in maintenance mode: to probe it would stop {stopped}",
-            fix=f"put {stopped} into maintenance mode; vmferry finishes this at its next start",
+            f"{name} stays in maintenance mode: probing it would stop {stopped}",
+            fix=f"put {stopped} into maintenance mode; "
+            "vmferry will finish this the next time it starts",
         )
     known = {hold.resource for hold in list_recorded_holds(run.entry)}
     inherited = (hold for hold in find_holds(cluster, name) if hold.resource not in known)
@@ -203,7 +204,7 @@ def require_no_holds(run: Run, intent: RescueIntent, problem: str | None = None)
         return
     names = all_of(hold.resource for hold in holds)
     run.entry.close("left in maintenance")
-    left = f"the maintenance mode of {names} was not ended, because that would endanger a guest"
+    left = f"vmferry left {names} in maintenance mode, because ending it would endanger a guest"
     if problem:
         raise WorkflowFailed(f"{problem}; {left}", fix=advise_recovery(intent.vm))
     # The end of the operation reverts the holds that have a record, or says how to.

@@ -59,7 +59,7 @@ async def ask_job(backend: Backend, node: str, domain: str) -> Job:
         return Job(None, facts.error)
     output = facts.outputs.get(probe.name)
     if output is None or not output.answered:
-        return Job(None, "virsh gave no answer in time")
+        return Job(None, "virsh did not respond in time")
     found = dict(_LINE.findall(output.stdout))
     if not output.ok or "Job type" not in found:
         said = " ".join(output.stderr.split())
@@ -98,7 +98,8 @@ async def end_copy(run: Run, vm: VM, source: str) -> None:
     while not has_ended(run.cluster):
         if time.monotonic() > end:
             raise WorkflowFailed(
-                f"the migration of {vm.id} could not be aborted, and is pending beyond its timeout",
+                f"the migration of {vm.id} could not be aborted, "
+                "and is still pending after its timeout",
                 fix=f"check Pacemaker and libvirt on {source}, then run `vmferry abort {vm.id}`",
             )
         job = await ask_job(run.backend, source, vm.domain or vm.id)
@@ -151,18 +152,19 @@ async def abort_job(run: Run, vm: VM, source: str) -> bool:
     except (CommandFailed, TimedOut, Unreachable) as error:
         run.say(Stage.ABORTING, with_reason("libvirt has not confirmed the abort", error.what))
         return False
-    run.say(Stage.FOLLOWING, "waiting until the migration has ended")
+    run.say(Stage.FOLLOWING, "waiting for the migration to end")
     return True
 
 
 def _explain_wait(vm: VM, source: str, job: Job) -> str:
     """Say why the migration cannot be aborted yet."""
     if job.kind is None:
-        return f"libvirt on {source} does not answer; trying again: {job.error}"
+        return f"libvirt on {source} is not responding; trying again: {job.error}"
     if job.kind == NO_JOB:
         return f"libvirt has not started the migration of {vm.id} yet"
     return (
-        f"{source} has another job on {vm.id} ({job.kind}), which vmferry does not touch: waiting"
+        f"waiting for another libvirt job on {vm.id} ({job.kind}) to end on {source}; "
+        "vmferry will not cancel it"
     )
 
 

@@ -90,12 +90,12 @@ async def locate_guest(
         if _has_migration_in_history(backend.cluster, found):
             # It ended only after the history had been deleted. With that in its history, Pacemaker
             # would restart the guest instead of migrating it live.
-            run.say(Stage.PROBING, "the migration has only just ended: looking again")
+            run.say(Stage.PROBING, "the migration has only just ended; checking again")
             continue
         previous_places = places
         places = _list_probed_places(backend.cluster, found)
         if len(places) > 1:
-            run.say(Stage.PROBING, f"its domain still exists on {all_of(places)}: waiting")
+            run.say(Stage.PROBING, f"waiting, because its domain still exists on {all_of(places)}")
             with_source = replace(intent, source=intent.source or places[0])
             await _finish_leftover_job(run, with_source, aborts_job=aborts_job)
         elif places and places == found.nodes:
@@ -105,7 +105,7 @@ async def locate_guest(
                 in_doubt_since = time.monotonic()
             if time.monotonic() > in_doubt_since + _choose_patience_s(backend.cluster, doubt):
                 raise _explain_doubt(vm, doubt, backend.cluster.shell)
-            text = f"it may still run on {all_of(doubt)}: waiting until that is clear"
+            text = f"waiting, because it may still be running on {all_of(doubt)}"
             run.say(Stage.PROBING, text)
         elif places:
             return  # It runs on one node, and is proven absent from those without a probe.
@@ -118,7 +118,7 @@ async def locate_guest(
     where = f"still active on {all_of(places)}" if places else "Pacemaker cannot find it anywhere"
     raise WorkflowFailed(
         f"{vm} is in maintenance mode, and {where}",
-        fix="check with virsh where it runs",
+        fix="use virsh to check where it is running",
     )
 
 
@@ -134,7 +134,7 @@ async def _clear_stale_history(run: Run, vm: VM) -> None:
     async def require_dead_guest() -> None:
         await require_maintenance(run.backend, vm.id)
         if not await has_died(run.backend, vm):
-            raise Refused(f"{vm.id} may still run on {all_of(vm.nodes)}")
+            raise Refused(f"{vm.id} may still be running on {all_of(vm.nodes)}")
 
     departed = {node.name for node in run.cluster.nodes if node.state in LOST and not node.unclean}
     nodes = [node for node in vm.nodes if node in departed and "'" not in node]
@@ -152,7 +152,7 @@ async def _prepare_probe(run: Run, vm: str) -> None:
     could then restart the guest."""
     backend = run.backend
     if leaving := _name_leaving_nodes(backend):
-        run.say(Stage.PROBING, f"waiting until {leaving} has left the cluster")
+        run.say(Stage.PROBING, f"waiting for {leaving} to leave the cluster")
         await run.until_vm(
             vm,
             lambda _: not _name_leaving_nodes(backend),
@@ -228,7 +228,7 @@ def _report_surviving_job(run: Run, vm: str, source: str, target: Node | None, w
         fix = f"check whether QEMU on {target.name} waits for a disk; otherwise {fix}"
     if target is None or target.state is not NodeState.OFFLINE:
         raise WorkflowFailed(
-            f"{vm} stays in maintenance mode: {what}, in spite of an abort",
+            f"{vm} stays in maintenance mode: {what}, even after an abort",
             fix=f"{fix}; then run `vmferry abort {vm}`",
         )
     run.say(Stage.ABORTING, f"{what}. Before the next migration, {fix}")
@@ -248,10 +248,13 @@ def _explain_doubt(vm: str, nodes: Collection[str], shell: ClusterShell | None) 
     confirm = " and ".join(in_shell(str(confirm_fencing(node)), shell) for node in nodes)
     return WorkflowFailed(
         (
-            f"{vm} stays in maintenance mode: it may still run on {names}, where Pacemaker "
+            f"{vm} stays in maintenance mode: it may still be running on {names}, where Pacemaker "
             "does not probe it; starting it elsewhere could corrupt its disks"
         ),
-        fix=f"start Pacemaker on {names}. Only if you have seen {names} powered off: {confirm}",
+        fix=(
+            f"start Pacemaker on {names}. Only if you have seen for yourself that the power is "
+            f"off on {names}, run {confirm}"
+        ),
     )
 
 
@@ -322,7 +325,7 @@ async def _probe_again(run: Run, intent: RescueIntent) -> VM | None:
         expected = (nodes & alive) - {*vm.settings.unprobed_nodes}
         return forgotten and bool(answered) and expected <= answered and not is_pending(vm)
 
-    what = "Pacemaker to find out where it runs"
+    what = "Pacemaker to find out where it is running"
     found = await run.until_vm(known.id, is_probe_over, what, within_s=PROBED_WITHIN_S, idle=True)
     return found if asked <= _list_probed_nodes(backend.cluster) else None
 

@@ -31,9 +31,12 @@ def find_objection(backend: Backend, vm: VM, mode: RescueMode) -> str | None:
     if (reason := why_unsupported(cluster)) is not None:
         return reason
     if cluster.stale_pacemaker() is not None:
-        return "Pacemaker does not answer on any node"
+        return "Pacemaker is not responding on any node"
     if any(each.resource == vm.id and each.is_of_release for each in cluster.records):
-        return f"{vm.id} is half removed from the cluster: `vmferry release {vm.id}` finishes that"
+        return (
+            f"{vm.id} is only partly removed from the cluster: "
+            f"run `vmferry release {vm.id}` to finish removing it"
+        )
     if mode is RescueMode.RECOVER:
         failed = vm.state in (VMState.BLOCKED, VMState.FAILED) and failed_migration(vm)
         is_due = failed or is_left_in_maintenance(cluster, vm)
@@ -56,7 +59,7 @@ def _why_wrong_moment(
     is_abort = mode in (RescueMode.ABORT, RescueMode.CUT)
     if is_abort and source is not None and source.state is NodeState.STANDBY:
         return (
-            f"{source.name} is in standby: Pacemaker would migrate {vm.id} again at once; "
+            f"{source.name} is in standby: Pacemaker would migrate {vm.id} again immediately; "
             f"let it arrive, then run `vmferry unstandby {source.name}` and move it back"
         )
     return None

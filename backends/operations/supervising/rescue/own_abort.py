@@ -83,7 +83,7 @@ def _explain_abort(found: Explanation, intent: RescueIntent, cluster: Cluster) -
     vm, what = cluster.vm(intent.vm), f"the migration of {intent.vm} to {intent.target}"
     text = f"you aborted {what}"
     if vm is not None and vm.node == intent.target:
-        text = f"you tried to abort {what}, but it had arrived"
+        text = f"you tried to abort {what}, but it had already arrived"
     told = Entry(
         intent.at, KIND, Severity.NEUTRAL, text, intent.vm, intent.source, target=intent.target
     )

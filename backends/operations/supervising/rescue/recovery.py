@@ -156,7 +156,9 @@ async def _choose_anchor(run: Run, vm: VM, failed: Operation) -> Command | None:
             return anchor
     if vm.id in run.safeguards.tied and all(each.kind is ActionKind.MIGRATE for each in planned):
         return None
-    raise Refused(f"its guest keeps running on {source}, but Pacemaker would at once {planned[0]}")
+    raise Refused(
+        f"its guest keeps running on {source}, but Pacemaker would immediately {planned[0]}"
+    )
 
 
 def _make_pin(cluster: Cluster, vm: VM, node: str) -> Command:
@@ -175,4 +177,4 @@ def _list_retractions(run: Run, vm: str, source: str) -> Iterator[Command]:
         yield node_commands.delete_standby(source)
     if is_banned and run.has_sent(constraint_commands.ban(vm, source)):
         lift_ban = constraint_commands.clear_move(vm, source)
-        yield replace(lift_ban, purpose=f"lift its ban from {source}")
+        yield replace(lift_ban, purpose=f"remove its ban from {source}")

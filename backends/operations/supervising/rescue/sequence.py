@@ -173,7 +173,7 @@ async def _let_migration_end(run: Run, intent: RescueIntent, vm: VM) -> VM:
     or its target is shutting down."""
     if intent.kind == RescueMode.ABORT or _is_target_leaving(run.cluster, intent.vm):
         await end_copy(run, vm, intent.source or "")
-    run.say(Stage.FOLLOWING, "waiting until the migration has ended")
+    run.say(Stage.FOLLOWING, "waiting for the migration to end")
     ended = await run.until_vm(
         intent.vm,
         lambda vm: not is_pending(vm),

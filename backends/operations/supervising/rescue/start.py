@@ -131,7 +131,7 @@ async def _help_other_guard(run: Run, vm: VM, intent: RescueIntent) -> None:
     guard = find_guard(run.cluster, vm.id)
     by_whom = f" by {guard.by}" if guard else ""
     raise Refused(
-        f"{vm.id} is already guarded{by_whom}, and stays in maintenance mode until that has ended",
+        f"{vm.id} is already guarded{by_whom}, and stays in maintenance mode until the guard ends",
         fix=f"if that vmferry has just died, try again in {ABANDONED_AFTER_S:.0f} s",
     )
 
@@ -173,7 +173,9 @@ async def _abort_guarded_copy(run: Run, vm: VM, source: str) -> None:
         idle=True,
     )
     if now.node is None or was_started(calls(vm), now):
-        raise WorkflowFailed(f"the guest of {vm.id} has ended meanwhile; {standing_text(now)}")
+        raise WorkflowFailed(
+            f"the guest of {vm.id} has ended in the meantime; {standing_text(now)}"
+        )
     if now.node == source:
         run.say(Stage.DONE, describe_abort(now))
     else:

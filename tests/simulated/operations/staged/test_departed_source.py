@@ -23,7 +23,9 @@ async def guest(backend):
     world.fail_next_migration("web1")
     typed(backend, *constraint_commands.move("web1", "bravo").argv)
     await until(lambda: found(backend, "web1").failed, "the failure")
-    backend.before_sending("remove the constraint of", lambda: world.stop_pacemaker("alpha"))
+    backend.before_sending(
+        "remove the constraint that moved", lambda: world.stop_pacemaker("alpha")
+    )
     return guest
 
 
@@ -49,14 +51,14 @@ async def test_dead_guest_starts_elsewhere_without_a_fencing(backend, context, d
 
 
 async def test_history_of_a_running_guest_stays(backend, context, guest):
-    with pytest.raises(WorkflowFailed, match="may still run on alpha"):
+    with pytest.raises(WorkflowFailed, match="may still be running on alpha"):
         await recover(context)
     assert is_held_on_alpha(backend)
 
 
 async def test_history_stays_if_the_node_lists_no_processes(backend, context, dead_guest):
     backend.answers["alpha", PROCESSES.name] = NO_ANSWER
-    with pytest.raises(WorkflowFailed, match="may still run on alpha"):
+    with pytest.raises(WorkflowFailed, match="may still be running on alpha"):
         await recover(context)
     assert is_held_on_alpha(backend)
 
@@ -77,7 +79,7 @@ async def test_history_stays_if_the_guest_is_back_just_before_the_deletion(
 async def test_history_stays_if_the_name_of_the_domain_is_not_known(backend, context, guest):
     guest.domain = "shop"
     backend.show(lambda now: with_vm(now, domain=None))
-    with pytest.raises(WorkflowFailed, match="may still run on alpha"):
+    with pytest.raises(WorkflowFailed, match="may still be running on alpha"):
         await recover(context)
     assert is_held_on_alpha(backend)
 

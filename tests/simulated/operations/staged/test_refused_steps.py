@@ -80,7 +80,7 @@ async def test_hold_stays_until_the_probe_can_find_the_guest(backend, journal, t
     start = Action(ActionKind.START, "web1", target=target)
     backend.before_sending(PROBING, lambda: backend.predict_also(RELEASE, start))
     error = await failure_of_change(backend, journal, ChangeKind.REFRESH)
-    assert "its guest may still run on alpha, which lacks" in error.what
+    assert "its guest may still be running on alpha, which lacks" in error.what
     assert error.fix == "fix the cause, then run `vmferry abort web1`"
 
     await backend.refresh()

@@ -65,7 +65,7 @@ def is_held_and_running(backend):
 @pytest.mark.parametrize(
     ("cluster", "mode", "reason"),
     [
-        (replace(migrating(), stale=SILENCE), RescueMode.ABORT, "does not answer"),
+        (replace(migrating(), stale=SILENCE), RescueMode.ABORT, "is not responding"),
         (migrating(phase=Phase.WAITING), RescueMode.ABORT, "not started yet"),
         (migrating(phase=Phase.SWITCHING), RescueMode.ABORT, "already switched"),
         (HEALTHY, RescueMode.RECOVER, "running"),
@@ -80,7 +80,7 @@ async def test_rescue_needs_a_running_or_a_failed_copy(backend, cluster, mode, r
 @pytest.mark.parametrize(
     ("answer", "reason"),
     [
-        (NO_ANSWER, "no answer"),
+        (NO_ANSWER, "did not respond"),
         (ProbeResult(1, "", "error: failed to get domain 'web1'"), "already switched"),
     ],
 )
@@ -120,7 +120,7 @@ async def test_history_is_not_cleared_if_that_would_stop_another_guest(backend, 
 
 async def test_vm_stays_held_while_its_job_survives_the_abort(backend, context, copying):
     backend.answers[JOB] = ProbeResult(0, "Job type: Unbounded\nOperation: Outgoing migration\n")
-    with pytest.raises(WorkflowFailed, match="in spite of an abort"):
+    with pytest.raises(WorkflowFailed, match="even after an abort"):
         await abort(context)
     assert is_held_and_running(backend)
 
@@ -155,7 +155,7 @@ def with_stale_entry(cluster):
 
 async def test_vm_stays_held_while_its_old_history_is_there(backend, context, copying):
     backend.show(with_stale_entry)
-    with pytest.raises(WorkflowFailed, match="find out where it runs"):
+    with pytest.raises(WorkflowFailed, match="find out where it is running"):
         await abort(context)
     assert is_held_and_running(backend)
 
@@ -200,10 +200,10 @@ async def test_hold_that_cannot_end_is_no_success(backend, context, copying):
         Action(ActionKind.STOP, "web2", "bravo"),
     )
     backend.before_sending(PROBING, lambda: backend.predict_also(end, stop))
-    with pytest.raises(WorkflowFailed, match="maintenance mode of web2 was not ended") as raised:
+    with pytest.raises(WorkflowFailed, match="left web2 in maintenance mode") as raised:
         await abort(context)
     assert backend.world.guest("web2").maintenance
-    assert raised.value.fix == "`vmferry clear web1` takes that back once it is safe"
+    assert raised.value.fix == "`vmferry clear web1` reverts that once it is safe"
 
     backend.predict_also(end)
     await backend.refresh()

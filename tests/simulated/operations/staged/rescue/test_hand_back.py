@@ -167,5 +167,5 @@ async def test_failed_release_names_the_dependents_that_stay_held_too(backend, r
     backend.cluster = with_vm(GUARDED, "db", **HELD)
     backend.predict = predicting(RELEASE, RESTART_ELSEWHERE)
     holds.record_holds(run.entry, [DB])
-    with pytest.raises(WorkflowFailed, match=r"web1 .* stays in .* mode of db was not ended"):
+    with pytest.raises(WorkflowFailed, match=r"web1 .* stays in .* left db in maintenance mode"):
         await hand_back.release_vm(run, GUARDING, Hold("web1"), web1(backend), "alpha")

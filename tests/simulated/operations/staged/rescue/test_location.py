@@ -191,7 +191,7 @@ async def test_absence_needs_the_word_of_every_node(backend, fact, value):
 async def test_guest_on_a_lost_node_is_recognized_by_its_domain(backend, run):
     backend.cluster = with_node(with_vm(GUARDED, id="shop", domain="web1"), "alpha", **OFFLINE)
     backend.after(history_commands.reprobe("shop"), probed(vm="shop"))
-    with pytest.raises(WorkflowFailed, match="may still run on alpha"):
+    with pytest.raises(WorkflowFailed, match="may still be running on alpha"):
         await locate(run, replace(GUARDING, vm="shop"))
 
 
@@ -218,7 +218,7 @@ async def test_leftover_job_that_never_arrives_is_aborted_in_the_end(backend, ru
 
 async def test_job_on_a_lost_source_is_not_aborted(backend, run):
     backend.cluster, backend.job = with_node(GUARDED, "alpha", **OFFLINE), COPY_JOB
-    with pytest.raises(WorkflowFailed, match="may still run on alpha"):
+    with pytest.raises(WorkflowFailed, match="may still be running on alpha"):
         await locate(run, aborts_job=True)
     assert ABORT_JOB not in backend.sent
 
@@ -235,5 +235,5 @@ async def test_only_an_unclean_node_gets_the_time_for_a_slow_fencing(backend, ru
 async def test_guest_may_still_run_on_a_node_that_was_removed_from_the_cluster(backend, run):
     backend.cluster, backend.guest_on = GUARDED, ["delta"]
     backend.after(PROBE, probed())
-    with pytest.raises(WorkflowFailed, match="may still run on delta"):
+    with pytest.raises(WorkflowFailed, match="may still be running on delta"):
         await locate(run, replace(GUARDING, target="delta"))
