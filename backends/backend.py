@@ -62,7 +62,7 @@ if TYPE_CHECKING:
 
 FAILURES_S = 10.0
 """How long a plan waits for what a failed migration would do to other guests."""
-_NOT_KNOWN = "not known which other guests would be stopped if a migration failed"
+_NOT_KNOWN = "cannot tell which other guests would be stopped if a migration failed"
 _FIRST_ASKED = (2, 4, 8)
 """The number of nodes in the first question of `predict_each`, in the second, and in all others."""
 LATE_WITHIN_S = 120.0
@@ -252,7 +252,7 @@ class Backend(ABC):
 
         Raises what `predict` raises, and `Refused` if this backend shows the past.
         """
-        raise Refused("only the present cluster can be audited")
+        raise Refused("only the current state of the cluster can be audited")
 
     async def compare_losses(
         self, losses: Sequence[Loss], planned: PlannedMoves
@@ -300,7 +300,7 @@ class Backend(ABC):
         Leaving the context ends every process that reads there. Raises what `collect` reports as an
         error, and `Refused` if this backend shows the past.
         """
-        raise Refused("the board shows the past", fix="press Esc to return to the present")
+        raise Refused("the board is showing the past", fix="press Esc to return to the present")
 
     def console(self, vm: str, node: str) -> AbstractAsyncContextManager[Console]:
         """Open the console of a VM on this node; leaving the context closes it. Entering raises
@@ -310,12 +310,12 @@ class Backend(ABC):
     def shell(self, node: str, size: tuple[int, int]) -> AbstractAsyncContextManager[Console]:
         """Open the login's shell on a terminal of so many columns and lines. Raises `Unreachable`,
         or `Refused` if this backend is read-only or has no real nodes."""
-        raise Refused(f"{node} is no real machine, and has no shell")
+        raise Refused(f"{node} is not a real machine, so it has no shell")
 
     async def find_access(self, node: str) -> Access:
         """Find out how another program can log in to a node. Raises `Unreachable`, or `Refused` if
         this backend has no real nodes."""
-        raise Refused(f"{node} is no real machine, so virt-viewer cannot connect to it")
+        raise Refused(f"{node} is not a real machine, so virt-viewer cannot connect to it")
 
     @property
     def cluster(self) -> Cluster:
@@ -345,7 +345,7 @@ class Backend(ABC):
                     is_asking = is_asking or cluster.awaits_names or _is_power_undecided(cluster)
                     if not is_asking and not any(map(_expected, cluster.nodes)):
                         return cluster
-        reason = f"it has not answered within {within_s:g} s"
+        reason = f"it did not respond within {within_s:g} s"
         nodes = tuple(_with_reason(node, reason) for node in self.cluster.nodes)
         return replace(self.cluster, nodes=nodes, awaits_names=False)
 
@@ -474,7 +474,7 @@ class Backend(ABC):
                     anyway = await self.simulate(())
                     told = tuple(also_stopped(self.cluster, plan.verdict, responses, anyway))
         except TimeoutError:
-            return (f"{_NOT_KNOWN}: the scheduler did not answer within {limit_s:g} s",)
+            return (f"{_NOT_KNOWN}: the scheduler did not respond within {limit_s:g} s",)
         except VmferryError as error:
             return (f"{_NOT_KNOWN}: {error.what}",)
         return told
@@ -575,8 +575,8 @@ async def ticking(backend: Backend, every_s: float = 1.0) -> AsyncGenerator[Clus
                 cluster = coming.result()
             except StopAsyncIteration:
                 raise WorkflowFailed(
-                    "the connection to the cluster was closed meanwhile",
-                    fix="Pacemaker continues by itself; vmferry finishes this at its next start",
+                    "the connection to the cluster has been closed",
+                    fix="Pacemaker continues on its own; vmferry finishes this when it next starts",
                 ) from None
             coming = asyncio.ensure_future(anext(states))
             yield cluster

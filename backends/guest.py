@@ -86,13 +86,15 @@ async def name_at(backend: Backend, typed: str) -> str:
     known = await read_addresses(backend, running)
     owners = [vm for vm, addresses in known.items() if address in addresses]
     if owners[1:]:
-        raise Unknown(f"more than one VM has the address {address}", fix=f"write {any_of(owners)}")
+        raise Unknown(
+            f"more than one VM has the address {address}", fix=f"specify {any_of(owners)}"
+        )
     if owners:
         return owners[0]
     silent = [vm.id for vm in running if not known.get(vm.id)]
-    doubt = f"; the addresses of {some_of(silent)} are not known now" if silent else ""
+    doubt = f"; the addresses of {some_of(silent)} are currently unknown" if silent else ""
     raise Unknown(
-        f"no running VM is known to have the address {address}{doubt}", fix="write its name"
+        f"no running VM is known to have the address {address}{doubt}", fix="specify the VM by name"
     )
 
 
@@ -158,7 +160,7 @@ async def read_xml(backend: Backend, vm: VM) -> str:
     Raises `Refused`, `Unreachable` or `CommandFailed`.
     """
     if vm.node is None:
-        raise Refused(f"{vm.id} is not running, so libvirt has no domain of it")
+        raise Refused(f"{vm.id} is not running, so libvirt has no domain for it")
     text = await _ask(backend, vm.node, "guest xml", "dumpxml", "--domain", vm.domain or vm.id)
     return redact_xml(text)
 
@@ -168,7 +170,7 @@ async def _ask(backend: Backend, node: str, name: str, *words: str) -> str:
     facts = await backend.collect(node, [Probe.of(name, *_VIRSH, *words)])
     result = facts.outputs.get(name, NO_ANSWER)
     if not result.answered:
-        raise Unreachable(facts.error or "libvirt gave no answer in time", where=node)
+        raise Unreachable(facts.error or "libvirt did not respond in time", where=node)
     if not result.ok:
         said = cite(find_virsh_error(result.stderr))
         raise CommandFailed(f"virsh {words[0]} failed: {said}", where=node)

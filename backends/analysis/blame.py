@@ -116,7 +116,7 @@ def _judge_failure(scope: Scope, cluster: Cluster, failure: Failure, guest: Gues
     is_elsewhere = failure.resource not in scope.resources and failure.node not in scope.nodes
     if failure.task != "monitor":
         return Cause(f"its {failure.task} failed on {failure.node}", is_elsewhere)
-    text = f"its monitor found it failed on {failure.node}"
+    text = f"its monitor reported a failure on {failure.node}"
     if not has_found_no_guest(failure) or guest.has_migrated:
         return Cause(text, is_elsewhere)  # The load of a migration can make a monitor time out.
     return Cause(text, not may_have_killed(scope, cluster, failure.node, guest))

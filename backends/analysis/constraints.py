@@ -304,15 +304,15 @@ def describe(cluster: Cluster, vm: VM, target: str, *, keep: bool = False) -> It
         if not is_in_force(cluster, each):
             continue  # Its removal changes nothing.
         if each.kind is ConstraintKind.BAN:
-            yield f"{each.id} is removed: {vm.id} may run on {target} again"
+            yield f"{each.id} will be removed, so {vm.id} can run on {target} again"
         elif keep:
             yield f"{each.id} will point to {target} instead of {home}"
         elif (why := why_on_purpose(vm, each)) is None:
-            yield f"{each.id} is removed: {each.vm} no longer prefers {home}"
+            yield f"{each.id} will be removed, so {each.vm} will no longer prefer {home}"
         else:
             yield (
-                f"{each.id} seems to be intentional ({why}), but is removed: {each.vm} no longer "
-                f"prefers {home}. With --keep, it points to {target} instead"
+                f"{each.id} seems to be intentional ({why}), but will be removed, so {each.vm} "
+                f"will no longer prefer {home}. With --keep, it will point to {target} instead"
             )
     for each in list_preferences(cluster, vm) if keep else ():
         if each.node != target and not attracts(cluster, each):
@@ -320,7 +320,7 @@ def describe(cluster: Cluster, vm: VM, target: str, *, keep: bool = False) -> It
             yield f"{each.id} will point to {target} instead of {home}"
     for node, ban in deliberate_bans(vm).items():
         if node != target:
-            yield f"{ban.id} remains: it keeps {vm.id} off {node} ({why_on_purpose(vm, ban)})"
+            yield f"{ban.id} remains and keeps {vm.id} off {node} ({why_on_purpose(vm, ban)})"
 
 
 def list_bans_in_force(cluster: Cluster, vm: VM) -> list[Constraint]:

@@ -60,7 +60,9 @@ def _why_no_device(
                 return f"the fencing topology needs {name}, which cannot fence {node}"
             if (failure := _lasting_failure(cluster, able[name], remaining)) is not None:
                 said = f": {failure.reason}" if failure.reason else ""
-                return f"{name}, which has to fence {node}, has failed on {failure.node}{said}"
+                return (
+                    f"{name}, which is needed to fence {node}, has failed on {failure.node}{said}"
+                )
         if not any(able[name].isolates for name in level):
             return f"{all_of(able[name].agent for name in level)} cannot isolate {node} if it hangs"
         return None

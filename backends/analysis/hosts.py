@@ -32,16 +32,16 @@ def why_cannot_host(cluster: Cluster, name: str | None) -> str | None:
     if node is None:
         return None
     if node.is_container:
-        return f"{name} is a container of a bundle"
+        return f"{name} is a bundle container"
     if node.kind is NodeKind.GUEST:
-        return f"{name} is a guest node, a virtual machine itself"
+        return f"{name} is a guest node (itself a virtual machine)"
     tried = False
     for vm in cluster.vms:
         last = next((op for op in reversed(vm.history) if op.node == name), None)
         if last is not None and (last.task != "monitor" or last.rc != NOT_INSTALLED):
             return None
         tried = tried or last is not None
-    absent = f"{name} has no hypervisor: all VM probes there ended with 'not installed'"
+    absent = f"{name} has no hypervisor: all VM probes there returned 'not installed'"
     return absent if tried else None
 
 
@@ -109,8 +109,8 @@ def why_no_libvirt(cluster: Cluster, name: str | None) -> str | None:
 def advise_on_libvirt(cluster: Cluster, name: str | None) -> str:
     """Return what to do about a libvirt that is down or hung."""
     node = cluster.node(name or "")
-    step = "Get libvirt to answer" if node and node.hypervisor.is_hung else "Start libvirt"
-    return f"{step} first: the guests keep running"
+    step = "Get libvirt responding" if node and node.hypervisor.is_hung else "Start libvirt"
+    return f"{step} first; the guests keep running"
 
 
 def find_slow_nodes(cluster: Cluster) -> set[str]:
@@ -130,5 +130,5 @@ def why_start_fails(cluster: Cluster, action: Action) -> str | None:
     down = why_no_libvirt(cluster, action.target) if starts else None
     return down and (
         f"the start of {action.resource} on {action.target} is expected to fail, and Pacemaker "
-        f"then fences that node before it tries another: {down}"
+        f"will then fence that node before trying another: {down}"
     )

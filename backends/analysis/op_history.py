@@ -109,7 +109,7 @@ def in_words_where(vm: VM) -> str:
     if not rest:
         return where
     too = "" if set(known).isdisjoint(vm.nodes) else " too"
-    return f"{where} (Pacemaker reports it on {rest}{too}, where it does not run)"
+    return f"{where} (Pacemaker reports it on {rest}{too}, where it is not running)"
 
 
 _NOT_THERE = (5, 7)

@@ -21,16 +21,18 @@ _TEMPORARY = frozenset(
 )
 _RESUME = "to resume it, run `virsh resume {domain}` on {node}"
 _ADVICE: Mapping[PauseReason | None, str] = {
-    **dict.fromkeys(_TEMPORARY, "wait for libvirt: see `virsh domjobinfo {domain}` on {node}"),
-    PauseReason.IO_ERROR: (
-        "its storage is full or has failed: `virsh domblkerror {domain}` on {node} names the disk. "
-        "Fix that, then run `virsh resume {domain}`"
+    **dict.fromkeys(
+        _TEMPORARY, "wait for libvirt to finish; see `virsh domjobinfo {domain}` on {node}"
     ),
-    PauseReason.WATCHDOG: "its operating system stopped responding: `vmferry restart {vm}`",
-    PauseReason.CRASHED: "its operating system has crashed: `vmferry restart {vm}`",
+    PauseReason.IO_ERROR: (
+        "its storage is full or has failed: `virsh domblkerror {domain}` on {node} shows which "
+        "disk. Fix that, then run `virsh resume {domain}`"
+    ),
+    PauseReason.WATCHDOG: "its operating system stopped responding; run `vmferry restart {vm}`",
+    PauseReason.CRASHED: "its operating system has crashed; run `vmferry restart {vm}`",
     PauseReason.POSTCOPY_FAILED: (
-        "its memory is split between two nodes: stop it on neither, and finish the migration with "
-        "`virsh migrate --postcopy-resume`"
+        "its memory is split between two nodes, so do not stop it on either; finish the "
+        "migration with `virsh migrate --postcopy-resume`"
     ),
     PauseReason.SUSPENDED: "to wake it, run `virsh dompmwakeup {domain}` on {node}",
 }
@@ -62,8 +64,8 @@ def warn_of_pauses(
     for vm in (each for each in cluster.vms if each.state is VMState.PAUSED):
         if vm.id in stopped:
             yield (
-                f"{vm.id} {state_text(vm)}, so it cannot shut down cleanly: what it has not "
-                "written to its disks is lost"
+                f"{vm.id} {state_text(vm)}, so it cannot shut down cleanly, and any data not yet "
+                "written to its disks will be lost"
             )
         elif vm.id in migrated:
-            yield f"{vm.id} {state_text(vm)}, and a migration does not resume it"
+            yield f"{vm.id} {state_text(vm)}, and migrating it will not resume it"

@@ -34,10 +34,10 @@ from backends.model.power import Power
 from backends.model.text import all_of
 
 _NOT_SIMPLY_RUNNING = {
-    Presence.LOST: "{vm} was on {node}, and may still run there until {node} has been fenced",
-    Presence.MISSING: "Pacemaker has {vm} on {node}, but libvirt does not find its guest there",
+    Presence.LOST: "{vm} was on {node}, and may still be running there until {node} is fenced",
+    Presence.MISSING: "Pacemaker reports {vm} on {node}, but libvirt cannot find its guest there",
     Presence.TWICE: "Pacemaker reports {vm} as active on {nodes}",
-    Presence.UNKNOWN: "{vm} {state} on {node}: its guest may or may not run",
+    Presence.UNKNOWN: "{vm} {state} on {node}; its guest may or may not be running",
 }
 
 
@@ -45,15 +45,15 @@ def of_vm(cluster: Cluster, vm: VM, scores: Mapping[str, int] | None) -> Placeme
     """`scores` are by node; `None` if the scheduler could not be asked. Then only nodes are listed
     for which there are other reasons."""
     if cluster.limitation:
-        return PlacementReasons(vm.id, f"it is not known whether {vm.id} runs", ())
+        return PlacementReasons(vm.id, f"it is not known whether {vm.id} is running", ())
     nodes = [node for node in cluster.nodes if node.kind is not NodeKind.GUEST]
     every = [_place(cluster, vm, node, scores) for node in nodes]
     every.sort(key=lambda place: -_rank(place))
     places = tuple(place for place in every if scores is not None or place.reasons)
     rules = tuple(_rules(cluster, vm))
     if cluster.stale_pacemaker() is not None:
-        where = f"ran on {vm.node}" if vm.node is not None else "was not running"
-        text = f"{vm.id} {where} when Pacemaker last answered"
+        where = f"was running on {vm.node}" if vm.node is not None else "was not running"
+        text = f"{vm.id} {where} when Pacemaker last responded"
         return PlacementReasons(vm.id, text, (*_seen_by_libvirt(cluster, vm), *rules), places)
     if vm.found_on:
         advice = advise_on_sighting(cluster, vm)
@@ -68,7 +68,7 @@ def of_vm(cluster: Cluster, vm: VM, scores: Mapping[str, int] | None) -> Placeme
         return PlacementReasons(vm.id, text, rules, places)
     if guest is Presence.PAUSED:
         rules = (advise_on_pause(vm), UNNOTICED, *rules)
-    text = f"{vm.id} {'runs' if guest is Presence.RUNS else state_text(vm)} on {vm.node}"
+    text = f"{vm.id} {'is running' if guest is Presence.RUNS else state_text(vm)} on {vm.node}"
     if (migration := cluster.migration(vm.id)) is not None:
         copied = f", {migration.percent:.0f} % copied" if migration.percent is not None else ""
         text = f"{vm.id} is migrating from {migration.source} to {migration.target}{copied}"
@@ -79,18 +79,18 @@ def of_node(cluster: Cluster, node: Node, power: Power | None = None) -> Placeme
     """The state of a node, and what keeps VMs from it."""
     if power is not None and power.is_at_rest:
         state = power.describe_node(node.name) or node_state_text(node.state)
-        reason = "no VM runs there until the cluster has been started"
+        reason = "no VM can run there until the cluster has been started"
         return PlacementReasons(node.name, f"{node.name} is {state}", (reason,))
     if cluster.limitation:
         return PlacementReasons(node.name, f"{node.name} is {node_state_text(node.state)}", ())
     there = sum(vm.node == node.name for vm in cluster.vms)
     text = f"{node.name} is {node_state_text(node.state)}, with {there} VM{'s' * (there != 1)}"
     closed = why_no_vm_starts(node.state)
-    reasons = [f"{closed}: nothing is started there"] if closed is not None else []
+    reasons = [f"{closed}, so nothing is started there"] if closed is not None else []
     if (unfit := why_cannot_host(cluster, node.name)) is not None:
         reasons.append(f"{unfit}, so no VM can run there")
     elif (down := why_no_libvirt(cluster, node.name)) and needs_libvirt(cluster, node):
-        reasons.append(f"{down}: VMs cannot be started there")
+        reasons.append(f"{down}, so VMs cannot be started there")
         reasons.append("running guests do not need libvirt, but cannot be migrated or stopped")
         units = node.hypervisor.daemons.main or "libvirtd virtqemud"
         reasons.append(f"on {node.name}, check `systemctl status {units}`")
@@ -137,23 +137,23 @@ def _rules(cluster: Cluster, vm: VM) -> Iterator[str]:
     if (lost := without_quorum(cluster)) is not None:
         yield lost
     if cluster.stops_all:
-        yield "stop-all-resources is set: Pacemaker stops every resource of the cluster"
+        yield "stop-all-resources is set, so Pacemaker stops every resource in the cluster"
     if vm.locked_to is not None:
         yield (
-            f"it is locked to {vm.locked_to}, which was shut down: because of shutdown-lock it "
-            "does not start elsewhere until that node is back"
+            f"it is locked to {vm.locked_to}, which was shut down; because of shutdown-lock, it "
+            "will not start elsewhere until that node is back"
         )
     if cluster.maintenance:
-        yield "the whole cluster is in maintenance mode: nothing is started, stopped or moved"
+        yield "the whole cluster is in maintenance mode, so nothing is started, stopped or moved"
     elif vm.maintenance:
-        yield "it is in maintenance mode: Pacemaker leaves it alone"
+        yield "it is in maintenance mode, so Pacemaker leaves it alone"
     if not vm.managed and not vm.maintenance:
-        yield f"it is {unmanaged_text(cluster, vm)}: Pacemaker leaves it where it is"
+        yield f"it is {unmanaged_text(cluster, vm)}, so Pacemaker leaves it where it is"
     marks = (mark for mark in cluster.shutdown.resources if mark.resource == vm.id)
     if any(mark.has_set(vm.own_target_role) for mark in marks):
-        yield "the shutdown of the cluster has set its target role to Stopped"
+        yield "the cluster shutdown set its target role to Stopped"
     elif vm.is_disabled:
-        yield "its target role is Stopped: somebody has stopped it"
+        yield "somebody has stopped it (its target role is Stopped)"
     for failure in cluster.failures:
         if failure.resource == vm.id:
             why = f": {cite(failure.reason, failure.resource)}" if failure.reason else ""
@@ -180,8 +180,8 @@ def _here(node: str, places: tuple[Place, ...]) -> Iterator[str]:
     elif own.score == best.score:
         equal = ", ".join(place.node for place in others if place.score == own.score)
         yield (
-            f"{node} has the same score for it as {equal} ({in_words(own.score)}), and it already "
-            "runs there"
+            f"{node} has the same score for it as {equal} ({in_words(own.score)}), and it is "
+            "already running there"
         )
     else:
         yield f"{best.node} has a higher score for it ({in_words(best.score)})"

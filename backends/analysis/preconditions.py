@@ -40,8 +40,8 @@ class Workflow(StrEnum):
 
 class Need(StrEnum):
     MAINTENANCE = "the VM can be put into maintenance mode"
-    PROBES = "Pacemaker looks where the VM runs"
-    JOB = "libvirt on the source can be told to end the copy"
+    PROBES = "Pacemaker can probe where the VM is running"
+    JOB = "libvirt on the source can be told to abort the migration"
     """Only the node itself can tell: `backends.operations.supervising.rescue.jobs` asks it."""
 
 
@@ -105,7 +105,7 @@ def _probes(cluster: Cluster, vm: VM) -> Iterator[Unmet]:
         "second time"
     )
     if cluster.startup_probes is not True:
-        said = "false" if cluster.startup_probes is False else "not known, since a rule sets it"
+        said = "false" if cluster.startup_probes is False else "unknown, because a rule sets it"
         enable = in_shell(
             str(cib_commands.set_option("enable-startup-probes", "true")), cluster.shell
         )
@@ -164,7 +164,7 @@ def standby_unended(cluster: Cluster, node: Node) -> Unmet | None:
     )
     return Unmet(
         f"{node.name} is in standby because an operation with on-fail=standby failed there "
-        f"({', '.join(failed) or 'crm_mon names it'})",
+        f"({', '.join(failed) or 'see crm_mon'})",
         "no standby attribute keeps it there",
         f"fix the cause, then clean up the failure: {cleanup}",
     )

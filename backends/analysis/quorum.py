@@ -13,7 +13,7 @@ from backends.model.cluster import VM, Cluster
 
 _MOVABLE = frozenset({"freeze", "ignore"})
 _MEANINGS = {
-    "freeze": "running VMs continue, and VMs of the lost nodes are not started here",
+    "freeze": "running VMs keep running, but the VMs from the lost nodes are not started here",
     "ignore": "Pacemaker continues as if it had quorum",
     "suicide": "the nodes of this partition fence themselves, with all their VMs",
     "fence": "the nodes of this partition are fenced, with all their VMs",

@@ -33,27 +33,27 @@ _REMEDIES = (
     ),
     Remedy(
         "error connecting: |gluster connection for volume",
-        "make sure that the disk's storage servers run, and that {node} can reach them",
+        "make sure that the disk's storage servers are running, and that {node} can reach them",
         (Topic.STORAGE,),
     ),
     Remedy(
         "lockspace for path .* does not exist",
-        "while no VM migrates, restart libvirtd or virtqemud on {node} (never virtlockd), so that"
-        " it registers its lockspace; put the node in maintenance mode meanwhile, or a failed "
+        "while no VM is migrating, restart libvirtd or virtqemud on {node} (never virtlockd),"
+        " so that it registers its lockspace; put the node in maintenance mode first, or a failed "
         "monitor may reboot its guests",
         (Topic.LOCKING,),
     ),
     Remedy(
         # The latter is all that libvirt says of ssh's error after a long banner.
         r"permission denied \(|cannot recv data.*value too large",
-        "check that sshd on {node} admits the user of the migration URI, and that this account "
-        "has the public key of root of each other node",
+        "check that sshd on {node} accepts the user in the migration URI, and that this account "
+        "has root's public key from every other node",
         (Topic.TRANSPORT,),
     ),
     Remedy(
         "host key verification|authentication failed|certificate",
         "repair the keys or certificates with which the other nodes log in to {node}; accept a "
-        "new host key only if its fingerprint is that on {node}",
+        "new host key only if its fingerprint matches the one on {node}",
         (Topic.TRANSPORT,),
     ),
     Remedy(
@@ -69,12 +69,12 @@ _REMEDIES = (
     ),
     Remedy(
         "failed to connect socket.*(no such file|connection refused)",
-        "check that libvirt on {node} runs, and that it starts before Pacemaker and stops after it",
+        "check that libvirt on {node} is running, starts before Pacemaker and stops after it",
         (Topic.LIBVIRT,),
     ),
     Remedy(
         "unable to connect to server|connect to host|no route to host",
-        "check that libvirt on {node} runs and can be reached; open the port of the migration URI"
+        "check that libvirt on {node} is up and reachable; open the port of the migration URI"
         " and 49152-49215 there, to the other nodes only",
         (Topic.TRANSPORT, Topic.LIBVIRT),
     ),
@@ -87,13 +87,13 @@ _REMEDIES = (
     Remedy(
         'failed to get .*" lock|is locked|failed to acquire lock',
         "look on every node for the process that has the disk open; it may be the guest itself, "
-        "so neither kill it nor break the lock",
+        "so do not kill it or break the lock",
         (Topic.LOCKING,),
     ),
     Remedy(
         "unsafe migration",
         "put the disks on shared storage while the guest is shut down, and set cache='none' in "
-        "its config file on every node; that takes a stop and a start of the guest",
+        "its config file on every node; this requires stopping and starting the guest",
         (Topic.STORAGE,),
     ),
     Remedy(
@@ -110,13 +110,13 @@ _REMEDIES = (
     Remedy(
         "machine type",
         "install the same QEMU on {node}; or set a machine type that all nodes have in the config"
-        " file on every node, which takes a stop and a start of the guest",
+        " file on every node, which requires stopping and starting the guest",
         (Topic.CPU, Topic.DEVICES, Topic.LIBVIRT),
     ),
     Remedy(
         r"\bCPU\b",
         "set a CPU model that all nodes have (virsh hypervisor-cpu-baseline) in the config file "
-        "on every node; that takes a stop and a start of the guest, which loses the other CPU "
+        "on every node; this requires stopping and starting the guest, which loses the other CPU "
         "features",
         (Topic.CPU,),
     ),

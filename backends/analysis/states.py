@@ -144,6 +144,14 @@ def is_guarded_after_migration(vm: VM) -> bool:
     return vm.state is VMState.BLOCKED or failed_migration(vm) is not None
 
 
+def describe_silence(source: str, node: str | None, reason: str) -> str:
+    """Say that a source is not responding. If its whole node is not, name only the node."""
+    if node and reason == "the node is not responding":
+        return f"{node} is not responding"
+    where = f" on {node}" if node else ""
+    return f"{source}{where} is not responding: {reason}"
+
+
 def unmanaged_text(cluster: Cluster, vm: VM) -> str:
     """What follows `it is` for a VM that Pacemaker reports as unmanaged. It does so for every VM on
     a node in maintenance mode."""

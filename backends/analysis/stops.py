@@ -100,6 +100,6 @@ def shutdown_warnings(stopped: Iterable[tuple[str, float | None]]) -> Iterator[s
         if limit_s is None:
             yield f"it is not known how much time {names} {have} to shut down"
         elif limit_s <= 0:
-            yield f"{names} {have} no time to shut down: the power is cut at once"
+            yield f"{names} {have} no time to shut down; the power is cut immediately"
         else:
-            yield f"{names} {have} {limit_s:.0f} s to shut down, then the power is cut"
+            yield f"{names} {have} {limit_s:.0f} s to shut down before the power is cut"

@@ -52,7 +52,7 @@ class GuestLedger:
         self._past_notes: dict[str, str] = {}
         for vm in self.guests.values():
             if vm.is_disabled and vm.managed and not vm.maintenance:
-                self._causes[vm.id] = Cause("it had been disabled before", is_unrelated=True)
+                self._causes[vm.id] = Cause("it had already been disabled", is_unrelated=True)
 
     def inherit_causes(self, outer: GuestLedger) -> None:
         """Take over what an earlier ledger knows. An edit restarts its VM only later."""
@@ -136,7 +136,7 @@ class GuestLedger:
                     f"{name} {fate}, but not by this operation ({self._causes[name].text})"
                 )
         for vm in filter(self._has_ended_itself, self._list_vanished()):
-            notes[vm.id] = f"the guest of {vm.id} has ended, and Pacemaker has not noticed yet"
+            notes[vm.id] = f"the guest of {vm.id} has stopped, and Pacemaker has not noticed yet"
         return notes
 
     def surprises(self, consented: Collection[str]) -> dict[str, str]:
@@ -149,7 +149,7 @@ class GuestLedger:
                 continue
             if fate := self._fate(name):
                 cause = f" ({self._causes[name].text})" if name in self._causes else ""
-                sentences[name] = f"{name} {fate} without your consent{cause}"
+                sentences[name] = f"{name} {fate} without your confirmation{cause}"
                 if name in warned and not cause:
                     why = f"after the failed migration of {warned[name]}"
                     sentences[name] = f"{name} {fate} {why}, as the plan had warned"

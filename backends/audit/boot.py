@@ -85,11 +85,11 @@ def find_missing(
         each.agent.rpartition(":")[2].removesuffix(".service") for each in cluster.resources
     }
     for unit in sorted(_disabled_units(answers).intersection(_STORAGE_UNITS) - services):
-        yield f"{unit} runs on {node}, but is not enabled at boot: `systemctl enable {unit}`"
+        yield f"{unit} is running on {node} but not enabled at boot; run `systemctl enable {unit}`"
     for when, _, path in _mounts(answers):
         used = any(disk.startswith(f"{path}/") for disk in disks)
         if when == "manual" and used and path not in managed:
-            yield f"nothing mounts {path} when {node} boots: no guest with a disk there can return"
+            yield f"nothing mounts {path} when {node} boots, so guests that use it cannot return"
 
 
 def find_doubts(node: str, answers: Answers) -> Iterator[str]:

@@ -30,7 +30,7 @@ def with_findings(cluster: Cluster, audit: Audit, report: Report | None) -> Audi
     caveats, doubts = list(audit.caveats), list(audit.doubts)
     if silent := set(find_silent_replicas(report)):
         nodes = all_of(sorted({each.node or "" for each in silent}))
-        caveats.append(f"DRBD on {nodes} has not said whether its replicas are up to date")
+        caveats.append(f"DRBD on {nodes} has not reported whether its replicas are up to date")
     for (fault, is_grave), vms in _group_doubts(losses, report, silent).items():
         text = f"whether {some_of(sorted(vms))} would come back intact ({fault})"
         if is_grave:
@@ -147,7 +147,8 @@ def _doubt_servers(losses: Sequence[LossReport], servers: Sequence[StorageServer
         if unasked := sorted(
             {each.node for each in own if each.doubt and not each.may_be_degraded}
         ):
-            yield f"whether {system} can do without a node: it cannot be asked on {all_of(unasked)}"
+            why = f"it cannot be queried on {all_of(unasked)}"
+            yield f"whether {system} can survive the loss of a node: {why}"
         nodes = {each.node for each in own}
         if any(each.is_survived and len(nodes & {*each.loss.nodes}) > 1 for each in losses):
-            yield f"whether {system} can do without two nodes at once"
+            yield f"whether {system} can survive the loss of two nodes at once"

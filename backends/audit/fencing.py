@@ -13,7 +13,9 @@ def why_no_power_cut(setup: FenceSetup, node: str) -> str | None:
     for level in _deciding(setup, node):
         if not any(each.cuts_power for each in level):
             agents = all_of(each.agent for each in level)
-            return f"{agents} cuts no power: {node} would keep running without its disks"
+            return (
+                f"{agents} does not cut the power, so {node} would keep running without its disks"
+            )
     return None
 
 
@@ -22,7 +24,9 @@ def why_stays_off(setup: FenceSetup, node: str) -> str | None:
     off and on, whatever their action for a reboot."""
     for first, *others in _deciding(setup, node):
         if first.stays_off and not others:
-            return f"{first.id} has pcmk_reboot_action=off: {node} stays off until you switch it on"
+            return (
+                f"{first.id} has pcmk_reboot_action=off, so {node} stays off until you switch it on"
+            )
     return None
 
 

@@ -15,7 +15,7 @@ from backends.model.text import with_reason
 
 WITHIN_S = 10.0
 """How long a plan waits for the answer."""
-_NOT_KNOWN = "not known which node failures the cluster would survive afterwards"
+_NOT_KNOWN = "cannot tell which node failures the cluster would survive afterwards"
 
 
 async def audit_moves(
@@ -51,7 +51,7 @@ async def audit_moves(
             present, after = await auditing
             return audit_change(present, after, backend.cluster.taken_at, when, emptied)
     except TimeoutError:
-        return AuditChange((f"{_NOT_KNOWN}: the scheduler did not answer within {limit_s:g} s",))
+        return AuditChange((f"{_NOT_KNOWN}: the scheduler did not respond within {limit_s:g} s",))
     except VmferryError as error:
         return AuditChange((with_reason(_NOT_KNOWN, error.what),))
     finally:

@@ -91,6 +91,6 @@ def _short(fate: VMFate, vm: VM, left_bytes: int) -> VMFate:
     why = (
         f"it needs {bytes_text(needed_bytes(vm))}{pages}, but {fate.target} would have only "
         f"{bytes_text(max(0, left_bytes))} left for it, and no utilization attribute "
-        "tells Pacemaker so"
+        "tells Pacemaker about this"
     )
     return replace(fate, fate=Fate.NO_ROOM, reason=why, by_doctor=False)

@@ -56,7 +56,7 @@ class Configured(Struct, frozen=True):
                 continue
             for ban in list_bans_in_force(cluster, vm):
                 if ban.node == node.name and ban.id in self.constraints:
-                    yield Barrier(node.name, f"{ban.id} bans it from there", ban.id)
+                    yield Barrier(node.name, f"{ban.id} bans it from that node", ban.id)
             reasons = dict.fromkeys(each.reason for each in told if each.node == node.name)
             yield from (Barrier(node.name, reason) for reason in reasons)
 

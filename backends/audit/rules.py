@@ -58,14 +58,18 @@ def _of_the_lost(cluster: Cluster, vm: VM, node: str, loss: Loss, action: Action
     target = action.target if action is not None and not action.is_blocked else None
     if target is not None and target not in loss.nodes:
         down = why_no_libvirt(cluster, target)
-        why = f"{down}: another node is tried only after the start there fails" if down else None
+        why = (
+            f"{down}, and Pacemaker tries another node only after the start there fails"
+            if down
+            else None
+        )
         return VMFate(vm.id, node, Fate.STARTED, target, why)
     return VMFate(vm.id, node, Fate.LOST, reason=_why_lost(cluster, vm, loss, action))
 
 
 def _why_lost(cluster: Cluster, vm: VM, loss: Loss, action: Action | None) -> str | None:
     if not loss.quorum:
-        return f"without {loss} the cluster would have no quorum"
+        return f"the cluster would have no quorum without {loss}"
     if cluster.maintenance:
         return "the cluster is in maintenance mode"
     if (node := cluster.node(vm.node or "")) is not None and node.maintenance:

@@ -153,11 +153,11 @@ def _all_down(cluster: Cluster, loss: Loss, reason: str) -> Iterator[VMFate]:
 
 def _caveats(cluster: Cluster, survey: Survey, reports: Sequence[LossReport]) -> Iterator[str]:
     if unfenced := [node.name for node in cluster.nodes if node.state is NodeState.UNCLEAN]:
-        yield f"the fencing of {all_of(unfenced)} has yet to succeed"
+        yield f"the fencing of {all_of(unfenced)} has not succeeded yet"
     elif any(map(is_down, cluster.vms)) and not any(vm.node for vm in cluster.vms):
-        yield "all VMs are down already"
+        yield "all VMs are already down"
     if cluster.fencing_enabled is False:
-        yield "fencing is off: the guests of a node that is only cut off would run twice"
+        yield "fencing is off, so if a node only lost its network, its guests would run twice"
     unconfirmed = []
     for loss in (each.loss for each in reports if len(each.loss.nodes) == 1 and each.is_survived):
         if why := why_unfenced(cluster, survey.fencing, loss):

@@ -111,7 +111,7 @@ def _judge_shutdown(
     warnings += boot.find_missing(cluster, node, own.outputs, _list_disk_sources(report), mounted)
     warnings += _find_boot_faults(node, report)
     if unfenced := why_unfenced(cluster, survey.fencing, loss):
-        hang = f"if {node} hung on its way down, the cluster would wait"
+        hang = f"if {node} hung while shutting down, the cluster would wait"
         warnings.append(with_reason(hang, unfenced))
 
     doubts = [*survey.doubts, *boot.find_doubts(node, own.outputs)]
@@ -183,7 +183,7 @@ def _find_last_replicas(cluster: Cluster, node: str, report: Report) -> Iterator
         found = {place: disks.shortage(vm, place, [node], in_order=True) for place in places}
         reasons = list(filter(None, found.values()))
         if reasons and all(why or not disks.may_be_on(vm, place) for place, why in found.items()):
-            text = f"without {node}, {vm.id} has no good disk ({reasons[0].text})"
+            text = f"without {node}, {vm.id} has no usable disk ({reasons[0].text})"
             passes = any(each.passes for each in reasons)
             yield Shortage(text, passes, any(each.by_standby for each in reasons))
 

@@ -43,10 +43,10 @@ class Survey(Struct, frozen=True):
         if not loss.quorum:
             voteless = [name for name in survivors if self.ids[name] in self.votes.without_device]
             why = f", as the quorum device gives {all_of(voteless)} no vote" if voteless else ""
-            return f"without {loss} the cluster would have no quorum{why}"
+            return f"the cluster would have no quorum without {loss}{why}"
         for name in survivors if self.votes.two_node else ():
             if name in self.sbd and (reason := self.sbd[name].why_reset_alone):
-                return with_reason(f"without {loss} the watchdog would reset {name}", reason)
+                return with_reason(f"the watchdog would reset {name} if {loss} failed", reason)
         return None
 
 
@@ -75,7 +75,7 @@ def find_late(facts: Facts, probes: Iterable[Probe]) -> Iterator[str]:
     """A login that can never ask is not late."""
     names = sorted(p.name for p in probes if not facts.outputs.get(p.name, NO_ANSWER).answered)
     if names and not facts.denied:
-        yield f"{facts.node} has not answered in time about: {', '.join(names)}"
+        yield f"{facts.node} did not respond in time to these checks: {', '.join(names)}"
 
 
 def _read_fencing(cib: bytes) -> tuple[FenceSetup, bool]:
@@ -110,7 +110,7 @@ def _read_survey(
     votes = parse_votes(answer.stdout, configured)
     if votes is None:
         votes = replace(majority(configured), by_id=dict.fromkeys(ids.values(), 1))
-        doubts.append("how corosync counts votes; one for each node is assumed")
+        doubts.append("how corosync counts votes; assuming one per node")
     agents = [device.agent for device in setup.devices]
     answers = {name: facts[name].outputs.get(SBD.name, NO_ANSWER) for name in names if has_sbd}
     sbd = {name: state for name, each in answers.items() if (state := parse_sbd(each, agents))}

@@ -6,9 +6,10 @@ import time
 from collections.abc import Collection, Iterator, Sequence
 
 from backends.model.audit import Audit, AuditChange, Barrier, LossReport, VMFate
-from backends.model.text import all_of, with_label, with_reason
+from backends.model.text import all_of, any_of, with_label, with_reason
 
 _DAYS_NAMED = 6
+_SURVIVES = "can survive the failure of any one node"
 
 
 def headline(audit: Audit, now: float) -> str:
@@ -19,26 +20,27 @@ def headline(audit: Audit, now: float) -> str:
 
 
 def summary(audit: Audit, now: float) -> str:
-    """Say what the cluster can do about the loss of a single node, such as `can lose any node` or
-    `cannot lose bravo: db1 would not come back (banned from alpha by carl, Tuesday)`. `now`: in
-    epoch seconds."""
+    """Say what the cluster can do about the loss of a single node, such as `cannot afford to
+    lose bravo: db1 would not come back (banned from alpha by carl, Tuesday)`. `now`: in epoch
+    seconds."""
     single = [report for report in audit.reports if len(report.loss.nodes) == 1]
     fatal = [report for report in single if not report.is_survived]
     if reason := why_no_failover(audit, now):
         return with_reason("has no failover", reason)
     if not fatal and audit.nodes_without_libvirt:
         nodes = all_of(audit.nodes_without_libvirt)
-        return f"can lose any node, but VMs cannot start on {nodes}: libvirt is down"
+        return f"{_SURVIVES}, but VMs cannot start on {nodes}: libvirt is down"
     if not fatal and audit.caveats:
-        return f"would restart the VMs of a lost node, but {audit.caveats[0]}"
+        return f"would restart the VMs of a failed node, but {audit.caveats[0]}"
     if not fatal and audit.state_losses:
         first, *others = audit.state_losses
         more = f", and {len(others)} more would lose state" if others else ""
         loss = f"{first.vm} would lose {all_of(first.loses)}{more}"
-        return f"would restart the VMs of a lost node, but {loss}"
+        return f"would restart the VMs of a failed node, but {loss}"
     if not fatal:
-        return f"can lose any node{_describe_conditions(audit)}"
-    return with_label(f"cannot lose {_name_losses(fatal)}", _describe_worst(fatal[0], now))
+        return f"{_SURVIVES}{_describe_conditions(audit)}"
+    nodes = any_of(str(report.loss) for report in fatal)
+    return with_label(f"cannot afford to lose {nodes}", _describe_worst(fatal[0], now))
 
 
 def _describe_conditions(audit: Audit) -> str:
@@ -46,7 +48,7 @@ def _describe_conditions(audit: Audit) -> str:
     if not audit.is_memory_known:
         conditions.append("there is enough memory")
     if not audit.is_storage_known:
-        conditions.append("the storage can spare it")
+        conditions.append("the storage keeps working without that node")
     return f", if {all_of(conditions)}" if conditions else ""
 
 
@@ -105,8 +107,12 @@ def _describe_improvements(
     lasting = {r.loss.nodes for r in before.reports if any(each.by_doctor for each in r.down)}
     proven = [report for report in survivable if report.loss.nodes not in lasting]
     if proven:
-        nodes = "any node" if after.is_survived and not lasting else _name_losses(proven)
-        yield f"{when} the cluster can lose {nodes} again"
+        nodes = (
+            "any one node"
+            if after.is_survived and not lasting
+            else any_of(str(report.loss) for report in proven)
+        )
+        yield f"{when} the cluster can again survive the failure of {nodes}"
 
 
 def _name_losses(reports: Sequence[LossReport]) -> str:
@@ -117,7 +123,7 @@ def _name_losses(reports: Sequence[LossReport]) -> str:
 def _describe_worst(report: LossReport, now: float) -> str:
     """Say the worst that a loss would cause: a collapse, no quorum, or VMs that stay down."""
     if report.collapse is not None or not report.loss.quorum:
-        return report.collapse or f"without {report.loss} the cluster would have no quorum"
+        return report.collapse or f"the cluster would have no quorum without {report.loss}"
     first, *others = report.down
     names = f"{first.vm} and {len(others)} more" if others else first.vm
     why = "; ".join(reasons(first, now))

@@ -45,12 +45,12 @@ def find_unchecked(
     used = {each.system for each in servers if not _is_elsewhere(each, answers)}
     for name, reason in _list_unknown(daemons, answers):
         if name in used or has_unknown_disks:
-            yield name, f"whether {name} can do without {node} ({reason})"
+            yield name, f"whether {name} keeps working without {node} ({reason})"
     if not daemons and any(not each.hosts for each in report.servers):
         yield "any", f"whether {node} serves storage too (its processes cannot be listed)"
     runs_drbd = any(map(_DRBD_THREAD.match, daemons))
     if _has_uncounted_replica(node, report) or (runs_drbd and has_unknown_disks):
-        yield "DRBD", f"whether DRBD can do without {node} (see `drbdadm status`)"
+        yield "DRBD", f"whether DRBD keeps working without {node} (see `drbdadm status`)"
 
 
 def _list_unknown(daemons: Daemons, answers: Answers) -> Iterator[tuple[str, str]]:

@@ -55,7 +55,7 @@ def duration_s(text: str) -> int:
     """The duration of an option, in whole seconds. Raises `BadConfiguration`."""
     seconds = seconds_of(text)
     if not seconds:
-        fix = "write it like 90m, 1h30m, 1d or PT2H"
+        fix = "use a form such as 90m, 1h30m, 1d or PT2H"
         raise BadConfiguration(f"{text!r} is not a duration", fix=fix)
     if seconds > _MOST_YEARS * _YEAR_S:
         raise BadConfiguration(f"{text!r} is too long", fix=f"give at most {_MOST_YEARS} years")

@@ -73,7 +73,7 @@ class OperationError(Struct, frozen=True):
             if self.message is None and operation.lacks_reason:
                 return text.removesuffix(f": {cite(operation.reason, operation.resource)}")
         if self.message is None:
-            unknown = f"{text}; the real error is not known ({self.missing})"
+            unknown = f"{text}; the underlying error is unknown ({self.missing})"
             return unknown if operation.lacks_reason else text
         reason, message = (
             cite(each, operation.resource) for each in (operation.reason, self.message)

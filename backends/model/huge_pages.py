@@ -43,7 +43,7 @@ class FreePages(Struct, frozen=True):
                 if needed > left:
                     where = f" on NUMA node {all_of(map(str, sorted(cells)))}" if cells else ""
                     return (
-                        f"{needed / _GiB:.1f} GiB of huge pages needed{where}, {node} has "
+                        f"{needed / _GiB:.1f} GiB of huge pages needed{where}, but {node} has only "
                         f"{left / _GiB:.1f} GiB {'left after the other VMs' if gone else 'free'}"
                     )
         return None

@@ -109,7 +109,7 @@ class MigrationResult(Struct, frozen=True):
     ended_at: float | None = None
 
     def __str__(self) -> str:
-        return f"{self.vm} is on {self.target}: {self.figures}"
+        return f"{self.vm} is now running on {self.target}: {self.figures}"
 
     @property
     def duration(self) -> str:
@@ -117,8 +117,8 @@ class MigrationResult(Struct, frozen=True):
 
     @property
     def figures(self) -> str:
-        pause = "" if self.pause_ms is None else f", paused {pause_text(self.pause_ms)}"
-        return f"{self.duration}, {bytes_text(self.sent_bytes)}{pause}"
+        pause = "" if self.pause_ms is None else f", {pause_text(self.pause_ms)} downtime"
+        return f"{self.duration}, {bytes_text(self.sent_bytes)} sent{pause}"
 
 
 class Arrival(Struct, frozen=True):
@@ -140,5 +140,7 @@ def parse_pause_ms(text: str) -> int:
     pause_ms = round(min(1000 * (seconds or 0), LONGEST_PAUSE_MS + 1))
     if not 1 <= pause_ms <= LONGEST_PAUSE_MS:
         longest = pause_text(LONGEST_PAUSE_MS)
-        raise ValueError(f"{text!r} is no pause between 1 ms and {longest}, such as 800ms or 2s")
+        raise ValueError(
+            f"{text!r} is not a duration between 1 ms and {longest}, such as 800ms or 2s"
+        )
     return pause_ms

@@ -34,9 +34,9 @@ def resolve(
     if len(matching) == 1:
         return matching[0]
     if matching:
-        raise Unknown(f"{typed!r} names more than one {kind}", fix=f"write {any_of(matching)}")
+        raise Unknown(f"{typed!r} matches more than one {kind}", fix=f"specify {any_of(matching)}")
     if looks_like_list(typed):
-        fix = f"name a single {kind} here"
+        fix = f"specify a single {kind} here"
     elif nearest := _nearest(typed.casefold(), spellings):
         fix = f"did you mean {any_of(nearest)}?"
     else:
@@ -64,7 +64,9 @@ def find_vm(cluster: Cluster, typed: str) -> VM:
     for node in cluster.nodes if typed not in (*names, *names.values()) else ():
         if any(each.name == typed for each in node.unmanaged_domains):
             adopt = shlex.join(("vmferry", "adopt", typed))
-            fix = f"it runs on {node.name} without a resource: `{adopt}` makes one"
+            fix = (
+                f"it is running on {node.name} without a Pacemaker resource; `{adopt}` creates one"
+            )
             raise Unknown(f"no VM {typed!r} in this cluster", fix=fix)
     try:
         name = resolve(typed, names, "VM")

@@ -37,7 +37,7 @@ class OtherCib(Struct, frozen=True):
     def fix(self) -> str:
         if self.is_copy:
             return f"unset {self.variable} if you mean the live cluster"
-        return "name a node of that cluster with --host, so that vmferry logs in there"
+        return "specify a node of that cluster with --host, so that vmferry logs in there"
 
 
 def find_other_cib(environment: Mapping[str, str], *, uses_sudo: bool) -> OtherCib | None:

@@ -123,7 +123,7 @@ first."""
 def describe_settings(record: Record) -> str:
     """Such as `on-fail=block, timeout=240s, the constraint for bravo`."""
     if (why := record.unreadable) is not None:
-        kind = "a record of a later vmferry" if why.is_later else "a damaged record"
+        kind = "a record from a newer version of vmferry" if why.is_later else "a damaged record"
         return f"{kind} ({why.reason})"
     words = (
         "tuning" if each.name == PARAMETERS else f"{each.name}={each.value}"
@@ -132,5 +132,5 @@ def describe_settings(record: Record) -> str:
     )
     constraint = f"the constraint for {record.prefers}" if record.prefers else ""
     if record.displaced is not None:
-        constraint += f" in place of that for {record.displaced.node or 'other nodes'}"
+        constraint += f" in place of the one for {record.displaced.node or 'other nodes'}"
     return ", ".join(dict.fromkeys(filter(None, (*words, constraint)))) or "its record"

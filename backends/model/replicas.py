@@ -73,17 +73,21 @@ class ReplicaSet(Struct, frozen=True):
         left = [each for each in others if each.is_reached]
         passes = any(each.recovers for each in others)
         is_stopped = in_order and self.is_managed
-        where = f"DRBD's {self.resource} on {self.node}"
+        where = f"DRBD resource {self.resource} on {self.node}"
         if not {volume for each in left for volume in each.current} >= {*range(self.volumes)}:
             own = "is not up to date" if self.replicas[0].has_disk else "has no disk"
             holders = [str(each) for each in self.replicas[1:] if each.current and each.is_reached]
-            source = f"only {all_of(holders)} has the data" if holders else "reaches no current one"
+            source = (
+                f"only {all_of(holders)} has the data"
+                if holders
+                else "cannot reach an up-to-date replica"
+            )
             if is_stopped:
                 source += ", where Pacemaker stops DRBD as soon as the standby begins"
             return Shortage(f"{where} {own}, and {source}", passes, is_stopped)
         if not self._has_quorum(others if is_stopped else self.replicas, left):
             absent = [str(each) for each in others if not each.is_reached]
-            why = f", since it does not reach {all_of(absent)}" if absent else ""
+            why = f" because it cannot reach {all_of(absent)}" if absent else ""
             return Shortage(
                 f"{where} has no quorum{why}: writes freeze or fail", passes, is_stopped
             )

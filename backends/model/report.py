@@ -43,5 +43,5 @@ def needs_cluster(what: str) -> Refused:
     """Return the refusal of something that cannot be done with a report."""
     return Refused(
         f"{what} needs a live cluster, and this is a report",
-        fix="name a node of the cluster instead of the file",
+        fix="specify a node of the cluster instead of the file",
     )

@@ -140,8 +140,8 @@ class Shutdown(Struct, frozen=True):
         if not self.unreadable:
             return None
         return (
-            f"a later release of vmferry has written the shutdown mark of "
-            f"{some_of(self.unreadable)}, so use that release"
+            f"a newer version of vmferry wrote the shutdown mark of "
+            f"{some_of(self.unreadable)}, so use that version"
         )
 
     def node(self, name: str) -> NodeMark | None:

@@ -65,7 +65,7 @@ def operations(lab: Lab, home: Path, rounds: int = 3) -> Iterator[Row]:
     """In turns with Pacemaker's own tools. Each begins on a lab at its seed."""
     move = "crm_resource --move -r web2 -N bravo"
     ways = (
-        ("a move", ("migrate", "web2", "bravo"), ", paused ", move),
+        ("a move", ("migrate", "web2", "bravo"), " downtime", move),
         ("an evacuation", ("evacuate", "alpha"), "and empty", "crm_standby -N alpha -v on"),
     )
     for name, words, last, theirs in ways:

@@ -41,7 +41,7 @@ def test_the_node_with_the_only_disk_is_not_rebooted(capfd):
         print(audit)
         assert vmferry(rack, "rolling-reboot", "alpha", "--yes") == REFUSED
         assert boot_ids(rack) == before
-    assert re.search(r"cannot lose alpha.*DRBD", audit)
+    assert re.search(r"cannot afford to lose alpha.*DRBD", audit)
 
 
 def test_sbd_passes_the_fence_test():

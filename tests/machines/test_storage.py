@@ -36,7 +36,7 @@ def drag(rack):
         wait_for("d Details")  # the title comes before the plan, which ignores an earlier Enter
         print(board.text, flush=True)
         board.type("\r")
-        wait_for("web is on bravo: ")
+        wait_for("web is now running on bravo: ")
 
 
 @pytest.mark.parametrize("profile", PROFILES)

@@ -72,9 +72,9 @@ async def test_everything_returns_although_a_node_is_late(site, is_enabled):
     ("earlier", "reason"),
     [
         ([], "is not shut down"),
-        (["shutdown-cluster --until nodes --yes"], "waits for an operator"),
-        (["shutdown-cluster --until guests --yes", ON_BATTERY], "waits for an operator"),
-        ([f"{ON_BATTERY} --until guests", "shutdown-cluster --yes"], "waits for an operator"),
+        (["shutdown-cluster --until nodes --yes"], "until someone runs"),
+        (["shutdown-cluster --until guests --yes", ON_BATTERY], "until someone runs"),
+        ([f"{ON_BATTERY} --until guests", "shutdown-cluster --yes"], "until someone runs"),
     ],
 )
 @on_site
@@ -178,7 +178,9 @@ async def test_health_names_what_a_running_start_waits_for(site):
     def describe() -> tuple[str, list[str]]:
         cluster = replace(site.world.cluster(), power_runs=frozenset({START_RUN}))
         worst = judge_health(cluster, HealthInputs()).worst
-        return worst.text.partition(" wait for ")[2], [step.command for step in worst.steps][-1:]
+        return worst.text.partition(" are waiting for ")[2], [step.command for step in worst.steps][
+            -1:
+        ]
 
     await site.vmferry("shutdown-cluster --yes")
     assert describe() == ("images-mount and shared-storage-mount", [])
@@ -279,7 +281,7 @@ async def test_cluster_in_maintenance_mode_forms_and_waits_for_the_operator(site
     restore_power(site)
     assert "maintenance mode" in (await site.vmferry(AT_BOOT, 1)).last_line
     assert list_online(site) == {*site.state.hosts}
-    assert "waits for an operator" in (await site.vmferry(AT_BOOT)).last_line
+    assert "until someone runs" in (await site.vmferry(AT_BOOT)).last_line
     by_hand(site.world, f"{mode} --delete")
     await site.vmferry("start-cluster --yes")
     assert site.places() == before
@@ -316,7 +318,7 @@ async def test_mark_of_a_later_release_is_left_alone_but_keeps_no_guest_running(
     await site.vmferry(ON_BATTERY)
     assert not site.places()
     restore_power(site)
-    assert "a later release" in (await site.vmferry(AT_BOOT, 4)).last_line
+    assert "a newer version" in (await site.vmferry(AT_BOOT, 4)).last_line
     assert site.world.guest("db").shutdown_mark == "format=2"
 
 

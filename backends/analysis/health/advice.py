@@ -92,7 +92,7 @@ def advise_on_finding(report: Report, finding: Finding) -> Iterator[Step]:
         yield from (Step(_describe_fix(fix, finding)) for fix in fixes)
         return
     only_vm = ("--vm", finding.vm) if finding.vm else ()
-    yield Step("apply the doctor's fix", shlex.join(("vmferry", "doctor", *only_vm)))
+    yield Step("see how to fix it", shlex.join(("vmferry", "doctor", *only_vm)))
 
 
 def _is_one_line(fix: Fix) -> bool:

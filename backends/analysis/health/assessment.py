@@ -60,7 +60,14 @@ from backends.analysis.op_history import failed_migration, places
 from backends.analysis.pauses import advise_on_pause
 from backends.analysis.power.state import observe_power
 from backends.analysis.quorum import meaning_of_no_quorum
-from backends.analysis.states import Presence, is_down, presence, state_text, unmanaged_text
+from backends.analysis.states import (
+    Presence,
+    describe_silence,
+    is_down,
+    presence,
+    state_text,
+    unmanaged_text,
+)
 from backends.model.cluster import (
     LOST,
     VM,
@@ -245,16 +252,16 @@ def _sorted(found: Iterable[_Problems]) -> Health:
 def _of_cluster(cluster: Cluster) -> Iterator[Problem]:
     stale = cluster.stale_pacemaker()
     if stale is not None and stale.late:
-        text = f"Pacemaker's answer is late: {stale.reason}"
+        text = f"Pacemaker is slow to respond: {stale.reason}"
         yield Problem(Grade.WARNING, ProblemKind.SILENCE, text)
     elif stale is not None:
-        text = f"Pacemaker does not answer on any node: {stale.reason}"
+        text = f"Pacemaker is not responding on any node: {stale.reason}"
         look = Step("check the services on a node", "systemctl status pacemaker corosync")
         yield Problem(Grade.ERROR, ProblemKind.SILENCE, text, steps=(look,))
     elif cluster.quorum is False:
         yield _no_quorum(cluster)
     elif cluster.quorum is None and not cluster.limitation:
-        yield Problem(Grade.WARNING, ProblemKind.CLUSTER, "quorum not known")
+        yield Problem(Grade.WARNING, ProblemKind.CLUSTER, "the quorum status is unknown")
     if cluster.maintenance:
         yield Problem(Grade.WARNING, ProblemKind.CLUSTER, IN_MAINTENANCE)
     if cluster.fencing_enabled is False:
@@ -293,19 +300,21 @@ _NODE_PROBLEMS = {
 
 
 def _unclean(cluster: Cluster, name: str, error: str | None) -> Problem:
-    meaning = f"its VMs start elsewhere only once {name} is known to be off; until then they may "
+    meaning = f"its VMs are restarted elsewhere only once {name} is known to be off; until then "
     waiting = Problem(
         Grade.ERROR,
         ProblemKind.UNCLEAN,
         f"{name} is unclean, waiting to be fenced",
         node=name,
         fault=fault_of_lost(cluster, name),
-        meaning=f"{meaning}still run there",
+        meaning=f"{meaning}they may still be running there",
     )
     if is_halted(cluster):
         return replace(waiting, text=f"{name} is unclean, and cannot be fenced without quorum")
     if not (failed := failed_fencings(cluster, name)):
-        return replace(waiting, steps=(Step("wait for the fencing, and start no VM by hand"),))
+        return replace(
+            waiting, steps=(Step("wait for fencing to finish, and do not start any VM by hand"),)
+        )
     reason = error or failed[-1].reason
     return replace(
         waiting,
@@ -360,7 +369,7 @@ def _of_node(cluster: Cluster, node: Node, known: HealthInputs) -> Iterator[Prob
         text = f"Pacemaker is being stopped on {name}"
         yield Problem(Grade.WARNING, ProblemKind.NODE, text, node=name, fault=fault)
     for domain in node.unmanaged_domains:
-        text = f"{domain.name} runs on {name}, and Pacemaker does not manage it"
+        text = f"{domain.name} is running on {name}, but Pacemaker does not manage it"
         yield Problem(Grade.NOTE, ProblemKind.NODE, text, node=name)
     silent = {each.source: each.reason for each in stale if each.node == name}
     if node.hypervisor.is_silent and node.state is NodeState.ONLINE:
@@ -368,7 +377,7 @@ def _of_node(cluster: Cluster, node: Node, known: HealthInputs) -> Iterator[Prob
     if "libvirt" in silent and not needs_libvirt(cluster, node):
         del silent["libvirt"]
     for source, reason in silent.items():
-        text = f"{source} on {name} does not answer: {reason}"
+        text = describe_silence(source, name, reason)
         steps = _steps_for_libvirt(node) if source == "libvirt" else ()
         yield Problem(Grade.WARNING, ProblemKind.SOURCE, text, node=name, fault=fault, steps=steps)
 
@@ -423,7 +432,7 @@ def _steps_for_state(vm: VM) -> tuple[Step, ...]:
         return (Step(advise_on_pause(vm)),)
     if vm.state is not VMState.BLOCKED:
         return ()
-    logs = Step("show its logs, with the messages of libvirt", f"vmferry logs --vm {vm.id}", "L")
+    logs = Step("show its logs, including libvirt's messages", f"vmferry logs --vm {vm.id}", "L")
     if failed_migration(vm) is None or vm.missing:
         return (logs,)
     return Step("recover it without restarting the guest", f"vmferry abort {vm.id}", "a"), logs
@@ -439,7 +448,7 @@ def _of_vm(known: _Judged) -> Iterator[Problem]:
         yield known.outage
     elif grade is not None:
         where = f" on {vm.node}" if vm.node else ""
-        gone = ", where libvirt does not find its guest" if vm.missing else ""
+        gone = ", where libvirt cannot find its guest" if vm.missing else ""
         why = f", because {failures[-1]}" if failures else ""
         text, steps = f"{vm.id} {state_text(vm)}{where}{gone}{why}", _steps_for_state(vm)
         yield Problem(grade, ProblemKind.STATE, text, vm.id, fault=known.fault or own, steps=steps)
@@ -447,7 +456,7 @@ def _of_vm(known: _Judged) -> Iterator[Problem]:
         text = f"Pacemaker has recorded a failure of {vm.id}"
         yield Problem(Grade.WARNING, ProblemKind.FAILURE, text, vm.id, fault=own)
     if grade is None and known.fault and not (known.outage and vm.state is VMState.STARTING):
-        text = f"not known whether {vm.id} runs: {known.fault} does not answer"
+        text = f"cannot tell whether {vm.id} is running: {known.fault} is not responding"
         yield Problem(Grade.WARNING, ProblemKind.SOURCE, text, vm.id, fault=known.fault)
     for text in failures:
         grade = Grade.WARNING if vm.failed else Grade.NOTE
@@ -460,7 +469,7 @@ def _of_vm(known: _Judged) -> Iterator[Problem]:
     elif vm.maintenance:
         yield Problem(Grade.NOTE, ProblemKind.STATE, f"{vm.id} is in maintenance mode", vm.id)
     for constraint in left_over(vm):
-        text = f"a move or a ban has left {constraint.id} on {vm.id}"
+        text = f"{vm.id} still has the constraint {constraint.id} from an earlier move or ban"
         yield Problem(Grade.NOTE, ProblemKind.CONSTRAINT, text, vm.id)
 
 
@@ -470,7 +479,7 @@ def _of_unidentified(cluster: Cluster) -> Iterator[Problem]:
         return
     for vm in cluster.vms:
         if vm.is_unidentified and vm.state is VMState.RUNNING:
-            text = f"not known whether {vm.id} runs: the name of its domain could not be read"
+            text = f"cannot tell whether {vm.id} is running: its domain name could not be read"
             look = Step("check its config file", shlex.join(("vmferry", "doctor", "--vm", vm.id)))
             steps, fault = (look,), "names of domains"
             yield Problem(Grade.WARNING, ProblemKind.SOURCE, text, vm.id, fault=fault, steps=steps)

@@ -86,10 +86,10 @@ def fault_of_failure(cluster: Cluster, failure: Failure) -> str:
 def why_lost(cluster: Cluster, node: str) -> Cause:
     """Explain the outage of a VM whose node is lost, and not known to be off."""
     if is_halted(cluster):
-        return Cause(QUORUM, f"{node} is lost, and cannot be fenced without quorum")
+        return Cause(QUORUM, f"{node} was lost and cannot be fenced without quorum")
     if failed_fencings(cluster, node):
-        return Cause(f"node {node}", f"{node} is lost, and its fencing FAILED")
-    return Cause(f"node {node}", f"{node} is lost, and not fenced yet")
+        return Cause(f"node {node}", f"{node} was lost, and fencing it FAILED")
+    return Cause(f"node {node}", f"{node} was lost and has not been fenced yet")
 
 
 def why_starting(vm: VM, *, waits_for_lease: bool) -> Cause:
@@ -97,10 +97,10 @@ def why_starting(vm: VM, *, waits_for_lease: bool) -> Cause:
     start = f"the start on {vm.node}" if vm.node else "the start"
     if waits_for_lease:
         wait = Step(
-            "wait: a lost node's leases expire after about 140 s, and libvirt is busy until then"
+            "wait about 140 s for the lost node's leases to expire; libvirt is busy until then"
         )
-        return Cause(f"libvirt on {vm.node}", f"{start} waits for a sanlock lease", (wait,))
-    logs = Step("if it takes long, see the logs", f"vmferry logs --vm {vm.id}", "L")
+        return Cause(f"libvirt on {vm.node}", f"{start} is waiting for a sanlock lease", (wait,))
+    logs = Step("check the logs if it takes too long", f"vmferry logs --vm {vm.id}", "L")
     return Cause(start, f"{start} has not finished", (logs,))
 
 
@@ -167,7 +167,7 @@ def _explain_barriers(
         steps += advise_on_bans(cluster, vm, bans)
     for node in closed:
         if node.standby and node.state not in SILENT:
-            steps.append(Step(f"end the standby of {node.name}", f"vmferry unstandby {node.name}"))
+            steps.append(Step(f"take {node.name} out of standby", f"vmferry unstandby {node.name}"))
             break  # One node is enough.
     return Cause(fault, reason, tuple(steps))
 
@@ -182,13 +182,15 @@ def _find_blocking_setting(cluster: Cluster, vm: VM) -> Cause | None:
         return Cause("maintenance", "the cluster is in maintenance mode")
     if vm.maintenance:
         return Cause(
-            f"VM {vm.id}", "it is in maintenance mode", (Step("end its maintenance mode", key="H"),)
+            f"VM {vm.id}",
+            "it is in maintenance mode",
+            (Step("take it out of maintenance mode", key="H"),),
         )
     if not vm.managed and not vm.failed:
         manage = Step("let Pacemaker manage it", f"vmferry manage {vm.id}")
         return Cause(f"VM {vm.id}", "it is unmanaged", (manage,))
     if vm.locked_to is not None:
-        reason = f"shutdown-lock allows a start only on {vm.locked_to}"
+        reason = f"shutdown-lock allows it to start only on {vm.locked_to}"
         return Cause(reason, reason, (Step(f"start Pacemaker on {vm.locked_to}"),))
     return None
 

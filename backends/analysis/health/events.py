@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from backends.analysis.constraints import is_move_constraint
 from backends.analysis.op_history import last_operation
-from backends.analysis.states import node_state_text, state_text
+from backends.analysis.states import describe_silence, node_state_text, state_text
 from backends.model.cluster import VM, Author, Cluster, Failure, Migration, Node, NodeState, VMState
 from backends.model.failures import cite
 from backends.model.fencings import list_new_fencings
@@ -173,7 +173,7 @@ def _of_cluster(before: Cluster, after: Cluster) -> Iterator[_Change]:
         text = "the cluster has quorum" if after.quorum else "the cluster lost quorum"
         yield _Change("quorum", severity, text, state="gained" if after.quorum else "lost")
     if before.dc != after.dc and after.dc is not None:
-        yield _Change("dc", Severity.NEUTRAL, f"{after.dc} is the DC", node=after.dc)
+        yield _Change("dc", Severity.NEUTRAL, f"{after.dc} is now the DC", node=after.dc)
     if before.queried_node != after.queried_node and before.queried_node and after.queried_node:
         text = f"now querying {after.queried_node} instead of {before.queried_node}"
         yield _Change("voice", Severity.WARNING, text, node=after.queried_node)
@@ -189,12 +189,11 @@ def _of_cluster(before: Cluster, after: Cluster) -> Iterator[_Change]:
     new = {(stale.source, stale.node) for stale in after.stale}
     for stale in after.stale:
         if (stale.source, stale.node) not in old:
-            where = f" on {stale.node}" if stale.node else ""
-            text = f"{stale.source}{where} does not answer: {stale.reason}"
+            text = describe_silence(stale.source, stale.node, stale.reason)
             yield _Change("stale", Severity.WARNING, text, node=stale.node)
     for source, name in sorted(old - new, key=str):
         where = f" on {name}" if name else ""
-        yield _Change("fresh", Severity.GOOD, f"{source}{where} answers again", node=name)
+        yield _Change("fresh", Severity.GOOD, f"{source}{where} is responding again", node=name)
 
 
 def _of_node(before: Node | None, after: Node) -> Iterator[_Change]:
@@ -222,10 +221,11 @@ def _of_migration(before: Migration | None, after: Migration | None, vm: VM) -> 
         yield _Change("migration-phase", Severity.NEUTRAL, text, vm.id, after.target)
     elif before is not None and after is None:
         if vm.node == before.target and vm.state in (VMState.RUNNING, VMState.PAUSED):
-            text = f"{vm.id} is on {vm.node}"
+            state = "paused" if vm.state is VMState.PAUSED else "running"
+            text = f"{vm.id} is now {state} on {vm.node}"
             yield _Change("migration-done", Severity.GOOD, text, vm.id, vm.node)
         elif vm.node is None and vm.state is VMState.UNKNOWN:
-            text = f"the migration of {vm.id} has ended; it is not yet known where it runs"
+            text = f"the migration of {vm.id} has ended; it is not yet known where it is running"
             yield _Change("migration-ended", Severity.WARNING, text, vm.id, before.target)
         elif before.target is not None and _has_arrived(vm, before.target):
             text = f"{vm.id} reached {before.target}, but Pacemaker could not finish the migration"
@@ -254,7 +254,7 @@ def _of_vm(before: VM | None, after: VM, migrated: Migration | None) -> Iterator
             "vm", severity, _standing(after), after.id, after.node, state=after.state.value
         )
     elif before.node != after.node and after.node and before.node and migrated is None:
-        text = f"{after.id} went from {before.node} to {after.node}"
+        text = f"{after.id} moved from {before.node} to {after.node}"
         yield _Change("vm-moved", Severity.WARNING, text, after.id, after.node)
 
 
@@ -288,7 +288,7 @@ def _standing(vm: VM) -> str:
     """If Pacemaker reports a VM as failed or blocked, its guest may still be running."""
     where = f" on {vm.node}" if vm.node else ""
     if vm.state is VMState.UNKNOWN:
-        return f"it is not known {'whether' if where else 'where'} {vm.id} runs{where}"
+        return f"it is not known {'whether' if where else 'where'} {vm.id} is running{where}"
     if vm.state in (VMState.FAILED, VMState.BLOCKED):
         return f"Pacemaker reports {vm.id} as {vm.state.value}{where}"
     return f"{vm.id} {state_text(vm)}{where}"

@@ -22,8 +22,8 @@ def judge_holds(cluster: Cluster) -> Iterator[Problem]:
             yield Problem(
                 Grade.WARNING,
                 ProblemKind.STATE,
-                f"{record.resource} is kept in maintenance mode by an operation of {record.by} "
-                f"that has made no progress for over {IDLE_MINUTES} minutes",
+                f"{record.resource} is still in maintenance mode for an operation by {record.by}, "
+                f"which has made no progress for over {IDLE_MINUTES} minutes",
                 vm.id if vm else None,
                 fault=f"operation {record.run}",
                 meaning=describe_cost(record),

@@ -31,7 +31,7 @@ def find_standstill(cluster: Cluster) -> Holdup | None:
     go_on = Step("then start the VMs", format_start(lost))
     if lost and is_halted(cluster):
         steps = (_advise_return(lost), *advise_lowering_votes(cluster), go_on)
-        return Holdup(f"quorum, which is missing without {all_of(lost)}", steps)
+        return Holdup(f"quorum, which the cluster cannot reach without {all_of(lost)}", steps)
     for node in cluster.nodes:
         if node.unclean and failed_fencings(cluster, node.name):
             steps = (*advise_manual_fencing(node.name), go_on)
@@ -44,13 +44,13 @@ def find_pending(cluster: Cluster) -> Holdup | None:
     names = all_of(node.name for node in cluster.nodes if node.state is NodeState.PENDING)
     if not names or not cluster.quorum or is_pacemaker_silent(cluster):
         return None
-    step = Step(f"if it is stopped, start Pacemaker on {names}", "systemctl start pacemaker")
+    step = Step(f"start Pacemaker on {names} if it is stopped", "systemctl start pacemaker")
     return Holdup(f"Pacemaker on {names}", (step,))
 
 
 def judge_silent(names: Sequence[str]) -> Holdup:
     """Return the choice that an operator has about nodes that do not answer."""
-    text = f"or start without {all_of(names)}, which Pacemaker then fences"
+    text = f"or start without {all_of(names)}, which Pacemaker will then fence"
     return Holdup(all_of(names), (_advise_return(names), Step(text, format_start(names))))
 
 
@@ -72,7 +72,7 @@ def advise_lowering_votes(cluster: Cluster) -> tuple[Step, ...]:
     lost, left = all_of(list_lost_members(cluster)), members(cluster)
     node = next(iter(left), "a remaining node")
     return (
-        Step(f"if that is impossible, make sure that the power of {lost} is off"),
+        Step(f"if that is not possible, make sure that the power to {lost} is off"),
         Step(
             f"only then lower the expected votes on {node}", f"corosync-quorumtool -e {len(left)}"
         ),
@@ -82,5 +82,9 @@ def advise_lowering_votes(cluster: Cluster) -> tuple[Step, ...]:
 def advise_manual_fencing(name: str) -> tuple[Step, ...]:
     return (
         Step(f"power off {name} and verify that it is off"),
-        Step("only then confirm its fencing", f"vmferry confirm-fencing {shlex.quote(name)}", "F"),
+        Step(
+            "only then confirm that it is fenced",
+            f"vmferry confirm-fencing {shlex.quote(name)}",
+            "F",
+        ),
     )

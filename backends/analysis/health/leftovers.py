@@ -30,19 +30,21 @@ def describe_record(record: Record, *others: Record) -> str:
     named = (record, *others)[:_MOST_NAMED]
     what = "; ".join(f"{each.resource} has {describe_settings(each)}" for each in named)
     more = f"; and {len(others) + 1 - len(named)} more" if others[_MOST_NAMED - 1 :] else ""
-    whose = f"the operation of {record.by} at {record.since}"
+    whose = f"the operation started by {record.by} at {record.since}"
     return f"{what}{more}: {whose} {_LIVES[record.life]}"
 
 
 def describe_cost(record: Record) -> str:
     """Return what follows if nobody takes it back."""
     if record.unreadable is not None:
-        return f"what it stands for may keep Pacemaker from restarting {record.resource}"
+        return (
+            f"the settings behind this record may keep Pacemaker from restarting {record.resource}"
+        )
     if record.maintenance is not None:
         return f"Pacemaker neither monitors nor restarts {record.resource}"
     if any(each.name == "on-fail" for each in record.settings):
-        return f"after a failed migration, Pacemaker does not restart {record.resource}"
-    return "it was meant for that operation alone"
+        return f"if a migration fails, Pacemaker will not restart {record.resource}"
+    return "this was meant to last only until that operation ended"
 
 
 def advise_on_record(cluster: Cluster, record: Record) -> Step:
@@ -52,16 +54,16 @@ def advise_on_record(cluster: Cluster, record: Record) -> Step:
         command = None if record.unreadable.is_later else shlex.join(query)
         return Step(advise_on_unreadable(record), command)
     if record.is_of_release:
-        return Step("finish it", shlex.join(("vmferry", "release", record.cause)))
+        return Step("finish the release", shlex.join(("vmferry", "release", record.cause)))
     name = record.resource if find_unreadable(cluster, record.cause) else record.cause
     when = " when its migration has ended" if cluster.migration(record.cause) else ""
-    return Step(f"take it back{when}", shlex.join(("vmferry", "clear", name)), "c")
+    return Step(f"revert it{when}", shlex.join(("vmferry", "clear", name)), "c")
 
 
 def advise_on_unreadable(record: Record) -> str:
     """Say how to get rid of a record that this release leaves alone."""
     if record.unreadable is not None and record.unreadable.is_later:
-        return f"upgrade vmferry and clear it then, or ask {record.by} to clear it"
+        return f"upgrade vmferry and then clear it, or ask {record.by} to clear it"
     return "correct the record, or revert it by hand as docs/records.md describes"
 
 
@@ -103,12 +105,12 @@ def judge_leftovers(cluster: Cluster) -> Iterator[Problem]:
             yield Problem(
                 Grade.WARNING,
                 ProblemKind.ABANDONED,
-                f"the rolling reboot of {mark} has not finished with {node.name}",
+                f"the rolling reboot by {mark} is unfinished on {node.name}",
                 node=node.name,
                 fault=f"rolling reboot of {mark}",
-                meaning="nobody else can begin one",
+                meaning="nobody else can start a rolling reboot",
                 steps=(
-                    Step("go on, as its operator", "vmferry rolling-reboot --continue"),
+                    Step("continue it, if you started it", "vmferry rolling-reboot --continue"),
                     Step("or remove its mark", unmark),
                 ),
             )
@@ -118,7 +120,7 @@ def judge_left_off(vm: str) -> Problem:
     """Return the problem of a VM that a rolling reboot shut down before it paused or stopped."""
     steps = (
         Step("continue the rolling reboot", "vmferry rolling-reboot --continue", "Z"),
-        Step("or give it up, and start the VM", "vmferry rolling-reboot --end --start"),
+        Step("or end it and start the VM", "vmferry rolling-reboot --end --start"),
     )
     text = f"{vm} is OFF until the rolling reboot continues"
     return Problem(Grade.ERROR, ProblemKind.ABANDONED, text, vm, fault=f"VM {vm}", steps=steps)

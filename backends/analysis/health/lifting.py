@@ -29,15 +29,15 @@ def advise_on_bans(
     has_record = any(vm.id in (each.resource, each.cause) for each in cluster.records)
     clear_fits = {*bans} == {*vm.constraints} and not has_record
     if clear_fits and len(bans) > 1:
-        proviso = ", unless they are on purpose" if may_be_intended else ""
+        proviso = ", unless they are intentional" if may_be_intended else ""
         return (Step(f"remove its bans{proviso}", shlex.join(("vmferry", "clear", vm.id)), "c"),)
-    proviso = ", unless it is on purpose" if may_be_intended else ""
+    proviso = ", unless it is intentional" if may_be_intended else ""
     steps = []
     for ban in bans:
         whose = "its ban" if ban.vm == vm.id else f"the ban of {ban.vm}"
         command = advise_on_constraint(cluster, ban)
         key = "c" if clear_fits else None
-        steps.append(Step(f"lift {whose} from {ban.node}{proviso}", command, key))
+        steps.append(Step(f"remove {whose} from {ban.node}{proviso}", command, key))
     return tuple(steps)
 
 

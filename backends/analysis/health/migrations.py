@@ -46,17 +46,18 @@ def _judge(cluster: Cluster, vm: VM, migration: Migration) -> tuple[Grade, str] 
     forecast, left_s = forecast_copy(migration), reboots_in_s(vm, migration)
     if vm.maintenance or is_supervised(cluster, vm):  # it may be late
         return (Grade.WARNING, forecast.text) if forecast.kind is ForecastKind.STALLED else None
-    reboot = f"REBOOT of {vm.id} in {duration_text(left_s)}"
+    reboot = f"{vm.id} will be REBOOTED in {duration_text(left_s)}"
     if forecast.bad:
         grade = Grade.WARNING if vm.migrate_to_on_fail == "block" else Grade.ERROR
-        return grade, forecast.text if left_s is None else f"{reboot}, because {forecast.text}"
+        its = forecast.text.replace(f"{vm.id}'s ", "its ", 1).replace(f"{vm.id} is ", "it is ", 1)
+        return grade, forecast.text if left_s is None else f"{reboot} because {its}"
     if left_s is not None and forecast.kind is ForecastKind.UNKNOWN and may_be_late(migration):
         # A small resident size makes that unlikely, but the guest may be partly swapped out.
         grade = Grade.ERROR if migration.used_bytes is None else Grade.WARNING
-        return grade, f"{reboot} unless much of the memory that is left to copy is empty"
+        return grade, f"{reboot} unless much of the memory still to be copied is unused"
     passes = migration.iteration or 1
     if left_s is not None and passes >= _SUSPECT_FROM_PASS and needs_watching(migration):
-        return Grade.WARNING, f"{reboot} unless its migration finishes, which is in pass {passes}"
+        return Grade.WARNING, f"{reboot} unless its migration finishes (pass {passes})"
     return None
 
 
@@ -68,5 +69,5 @@ def _advise(cluster: Cluster, vm: VM, migration: Migration) -> Iterator[Step]:
     pause_ms = needed_downtime_ms(migration) or LONGEST_DOWNTIME_MS
     allow = guest_commands.set_downtime(vm.domain or vm.id, migration.source, pause_ms)
     yield Step(f"do not abort the migration, because {barred.option}")
-    text = f"on {migration.source}, let it finish with a pause of up to {pause_ms / 1000:g} s"
+    text = f"on {migration.source}, let it finish with up to {pause_ms / 1000:g} s of downtime"
     yield Step(text, str(allow), "D")

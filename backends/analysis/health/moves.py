@@ -58,7 +58,7 @@ def headline(steps: Sequence[Event]) -> Event:
         return result
     text = result.text
     if result.kind == _ARRIVED:
-        text += f" after a migration of {span_text(result.at - start.at)}"
+        text += f"; the migration took {span_text(result.at - start.at)}"
     who = "vmferry" if result.kind == "report" else next((s.who for s in steps if s.who), None)
     text += f" (by {who})" if who else ""
     return replace(result, at=steps[0].at, text=text, node=start.node, who=who, is_detail=False)

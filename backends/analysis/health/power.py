@@ -32,7 +32,7 @@ def judge_power(cluster: Cluster, power: Power | None) -> Problem:
         return _judge_leftover_marks(cluster)
     text, steps = describe_power(cluster, power), _list_steps(cluster, power)
     if holdup := _find_holdup(cluster, power):
-        text, steps = f"{text}; the VMs wait for {holdup.what}", holdup.steps
+        text, steps = f"{text}; the VMs are waiting for {holdup.what}", holdup.steps
     return Problem(Grade.ERROR, ProblemKind.SHUT_DOWN, text, fault="the shutdown", steps=steps)
 
 
@@ -87,9 +87,7 @@ def _list_steps(cluster: Cluster, power: Power) -> tuple[Step, ...]:
     until = cluster.shutdown.stamp.until
     option = f" --until {until}" if until in ("pacemaker", "nodes") else ""
     return (
-        Step(
-            "resolve that, and repeat the shutdown", f"vmferry shutdown-cluster{option}", RETRY_KEY
-        ),
+        Step("fix that, then repeat the shutdown", f"vmferry shutdown-cluster{option}", RETRY_KEY),
         Step("or start the cluster again", START_CLUSTER, START_KEY),
     )
 

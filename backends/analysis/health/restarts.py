@@ -164,8 +164,8 @@ class ResetAndPauseWatch:
         if vm.reset_at is not None and vm.reset_at > self._reset_at.get(vm.id, 0) + _ONE_REBOOT_S:
             self._reset_at[vm.id] = vm.reset_at
             text = (
-                f"{vm.id} REBOOTED on {vm.node} at {moment_text(vm.reset_at, now)}: the guest did "
-                "that itself, or it was reset through libvirt"
+                f"{vm.id} REBOOTED on {vm.node} at {moment_text(vm.reset_at, now)}: either the "
+                "guest rebooted itself, or it was reset through libvirt"
             )
             yield Event(vm.reset_at, RESET, Severity.BAD, text, vm.id, vm.node)
         if vm.state is VMState.PAUSED:

@@ -53,9 +53,9 @@ def describe_sighting(vm: VM) -> str:
     if len(vm.found_on) > 1:
         return f"{vm.id} RUNS TWICE, on {all_of(vm.found_on)}"
     if _has_arrived(vm):
-        return f"{vm.id} runs on {vm.found_on[0]}, although its migration failed for Pacemaker"
+        return f"{vm.id} is running on {vm.found_on[0]}, but Pacemaker reports a failed migration"
     recorded = f"on {all_of(vm.nodes)}" if vm.nodes else "as stopped"
-    return f"{vm.id} runs on {vm.found_on[0]}, but Pacemaker has it {recorded}"
+    return f"{vm.id} is running on {vm.found_on[0]}, but Pacemaker reports it {recorded}"
 
 
 def step_for_sighting(cluster: Cluster, vm: VM) -> Step:
@@ -74,8 +74,8 @@ def _advise_on_second_instance(vm: VM) -> str:
     destroy = shlex.join(("virsh", "destroy", vm.domain or vm.id))
     unknown = [node for node in vm.found_on if node not in vm.nodes]
     if len(unknown) != len(vm.found_on) - 1:
-        return f"end the instance that is not in use with `{destroy}`"
-    return f"run `{destroy}` on {all_of(unknown)}, where Pacemaker does not know of it"
+        return f"stop the instance that is not in use with `{destroy}`"
+    return f"run `{destroy}` on {all_of(unknown)}, where Pacemaker does not know about it"
 
 
 def advise_on_sighting(cluster: Cluster, vm: VM) -> str:

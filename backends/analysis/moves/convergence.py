@@ -139,25 +139,25 @@ def explain_abort(migration: Migration, budget_ms: int) -> tuple[str, str]:
     target, doctor = migration.target, f"see `vmferry doctor --vm {migration.vm}`"
     if migration.preparation is Preparation.OPENING_DISKS:
         return (
-            f"{what}, since QEMU on {target} was still starting, and no memory had been sent",
+            f"{what} because QEMU on {target} was still starting and no memory had been sent",
             f"check that {target} can open the guest's disks; {doctor}",
         )
     if migration.preparation is Preparation.SETTING_UP:
         return (
-            f"{what}, since no memory had been sent",
+            f"{what} because no memory had been sent",
             f"check the storage and the migration ports of {target}; {doctor}",
         )
     needed_ms = needed_downtime_ms(migration)
     if needed_ms is not None and needed_ms > budget_ms:
         return (
-            f"{what}, since it does not converge with a pause of {pause_text(budget_ms)}",
-            f"a pause of {pause_text(needed_ms)} would do: --max-pause {needed_ms}ms",
+            f"{what} because it could not converge with {pause_text(budget_ms)} of downtime",
+            f"allow {pause_text(needed_ms)} of downtime with --max-pause {needed_ms}ms",
         )
     rest = ""
     if migration.remaining_bytes is not None and migration.rate_bytes_per_s:
         rate = rate_text(migration.rate_bytes_per_s)
         rest = f", with {bytes_text(migration.remaining_bytes)} left at {rate}"
     return (
-        f"{what}, since it is unlikely to finish before its timeout{rest}",
-        "no pause would do: check the link, or give migrate_to a longer timeout",
+        f"{what} because it was unlikely to finish before its timeout{rest}",
+        "more downtime would not help; check the network link, or give migrate_to a longer timeout",
     )

@@ -50,7 +50,7 @@ def _describe_guest(cluster: Cluster, move: BrokenMove) -> str:
     if guest in (Presence.OFF, Presence.DOWN):
         return f"{name} is not running."
     if guest is Presence.LOST:
-        return f"{name} was on {vm.node}, which is lost."
+        return f"{name} was on {vm.node}, which has been lost."
     if guest is Presence.TWICE:
         return f"{name} is active on both {all_of(nodes)}."
     if (migration := cluster.migration(name)) is not None:

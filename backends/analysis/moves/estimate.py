@@ -50,8 +50,8 @@ _DEVICES_MS = 200
 _NOT_PARALLEL = re.compile(r"--(parallel|tunnell?ed|postcopy|comp|copy-storage)|rdma")
 _UNPREDICTABLE = {
     "--copy-storage": "copies its disks as well, within the timeout of migrate_to",
-    "--postcopy-after-precopy": "lets it run on the target before its memory is there",
-    "--timeout-postcopy": "may let it run on the target before its memory is there",
+    "--postcopy-after-precopy": "lets it run on the target before all its memory has arrived",
+    "--timeout-postcopy": "may let it run on the target before all its memory has arrived",
     "--timeout": "may suspend it until the migration ends",
 }
 """Options of `virsh migrate`. The last two matter only if the copy may last that long."""
@@ -190,13 +190,14 @@ def estimate_text(estimate: Estimate) -> str:
     if estimate.expected_s is not None and estimate.pause_ms is not None:
         pause = pause_text(estimate.pause_ms[1])
         is_sampled = estimate.dirty_rate_bytes_per_s is not None
-        condition = "" if is_sampled else ", if it is not busy (not measured)"
-        return f"{vm} takes {about(estimate.expected_s)}, downtime up to about {pause}{condition}"
+        condition = "" if is_sampled else " if the guest is not busy (load not measured)"
+        downtime = f"up to about {pause} of downtime"
+        return f"{vm} will take {about(estimate.expected_s)}, with {downtime}{condition}"
     if estimate.option is not None:
-        return f"no forecast for {vm}: virsh's {estimate.option} {_UNPREDICTABLE[estimate.option]}"
+        return f"no estimate for {vm}: virsh's {estimate.option} {_UNPREDICTABLE[estimate.option]}"
     if estimate.copied_bytes is None:
-        return f"no forecast for {vm}: the size of its memory is not known"
-    return f"{vm} has up to {bytes_text(estimate.copied_bytes)} to copy"
+        return f"no estimate for {vm}: its memory size is unknown"
+    return f"{vm} has up to {bytes_text(estimate.copied_bytes)} of memory to copy"
 
 
 def busy_text(busy: Sequence[Estimate]) -> str:
@@ -208,7 +209,7 @@ def busy_text(busy: Sequence[Estimate]) -> str:
     [only] = busy
     return (
         f"{only.vm} is busy, and its migration {verb} not finish unless it is throttled (it "
-        f"dirties {rate_text(only.dirty_rate_bytes_per_s)}; a copy sends up to "
+        f"dirties {rate_text(only.dirty_rate_bytes_per_s)}; a migration sends at most "
         f"{rate_text(only.bytes_per_s)})"
     )
 

@@ -98,10 +98,10 @@ def forecast_copy(migration: Migration) -> Forecast:
         return Forecast(ForecastKind.UNKNOWN, f"it is not known yet when {vm} will arrive")
     text = f"{vm} has {left.text}"
     if deadline_s is None:
-        return Forecast(ForecastKind.UNKNOWN, f"{text}; its timeout is not known", left)
+        return Forecast(ForecastKind.UNKNOWN, f"{text}; its timeout is unknown", left)
     if _is_late(migration, deadline_s):
         text = (
-            f"{vm} is likely to miss the timeout of migrate_to in {duration_text(deadline_s)}, "
+            f"{vm} is likely to hit the migrate_to timeout in {duration_text(deadline_s)}, "
             f"with {left.text}"
         )
         return Forecast(ForecastKind.LATE, text, left)
@@ -173,7 +173,9 @@ def _describe_timeout(cluster: Cluster, vm: VM, migration: Migration) -> str:
         return f"vmferry aborts it before the timeout, and {vm.id} stays on {migration.source}."
     if vm.migrate_to_on_fail == "block":
         return f"At the timeout, Pacemaker blocks {vm.id}, and its guest keeps running."
-    return f"At the timeout, Pacemaker reboots {vm.id}, unless the copy is aborted safely first."
+    return (
+        f"At the timeout, Pacemaker reboots {vm.id}, unless you safely abort the migration first."
+    )
 
 
 def reboots_in_s(vm: VM, migration: Migration) -> float | None:
@@ -226,7 +228,7 @@ def _why_stalled(migration: Migration) -> str:
     rate = migration.rate_bytes_per_s or 0
     if dirty is not None and dirty >= rate:
         return (
-            f"{vm}'s migration does not converge: the guest dirties {dirty / MiB:.0f} MiB/s, "
-            f"but only {rate / MiB:.0f} MiB/s is sent"
+            f"{vm}'s migration is not converging: the guest dirties {dirty / MiB:.0f} MiB/s, "
+            f"but only {rate / MiB:.0f} MiB/s is being sent"
         )
-    return f"{vm}'s migration does not converge: each pass has as much to send as the one before"
+    return f"{vm}'s migration is not converging: each pass has as much to send as the one before"

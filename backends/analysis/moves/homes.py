@@ -95,7 +95,7 @@ def find_misfits(cluster: Cluster, homes: Homes) -> dict[str, Stay]:
 
 def lack_of_memory(home: str) -> Stay:
     """Return the reason of a VM that does not fit on its former node."""
-    return Stay(home, f"{home} has no memory left for it")
+    return Stay(home, f"{home} does not have enough free memory for it")
 
 
 def find_unaided(cluster: Cluster, homes: Homes, actions: Iterable[Action]) -> tuple[str, ...]:

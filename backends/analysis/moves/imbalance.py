@@ -26,7 +26,7 @@ def explain_imbalance(cluster: Cluster, obstacles: Mapping[str, NoBalance]) -> N
     """Name the main obstacle. `obstacles`: those that the planner has met, by VM."""
     # The planner tries the most useful move first.
     main = next(iter(obstacles.values()), None) or _explain_lack_of_candidates(cluster)
-    return NoBalance(f"the nodes are uneven, but {main.why}", main.fix)
+    return NoBalance(f"the nodes are unbalanced, but {main.why}", main.fix)
 
 
 def explain_verdict(cluster: Cluster, verdict: Verdict) -> NoBalance:
@@ -38,7 +38,7 @@ def explain_verdict(cluster: Cluster, verdict: Verdict) -> NoBalance:
         return NoBalance(why, _advise_on_stickiness(cluster, name))
     if verdict.returns_to:
         why = f"Pacemaker would move {name} back to {verdict.returns_to}"
-        return NoBalance(why, f"lower the score that {_quote_command('why', name)} names")
+        return NoBalance(why, f"lower the score shown by {_quote_command('why', name)}")
     why = with_reason(f"{name} cannot move to {verdict.node}", next(iter(verdict.reasons), None))
     if verdict.expected_failures:
         return NoBalance(why, f"see {_quote_command('doctor', '--vm', name)}")
@@ -52,7 +52,7 @@ def _advise_on_stickiness(cluster: Cluster, name: str) -> str:
         )
     else:
         line = _SET_DEFAULT
-    return f"set a stickiness above any preference for a node, as with `{line}`"
+    return f"set a stickiness higher than any node preference, for example with `{line}`"
 
 
 def _explain_lack_of_candidates(cluster: Cluster) -> NoBalance:
@@ -60,13 +60,13 @@ def _explain_lack_of_candidates(cluster: Cluster) -> NoBalance:
     candidates = list_candidates(cluster)
     fixed = [vm for vm in cluster.vms if vm.node == node and not candidates.get(vm.id)]
     if not fixed:
-        return NoBalance(f"{node} has no VM that fits elsewhere and would make them more even")
+        return NoBalance(f"no VM on {node} both fits on another node and would improve the balance")
     if names := [vm.id for vm in fixed if vm.live_migration.possible is False]:
-        fix = f"{_quote_command('fix', names[0])} prepares a VM for that"
+        fix = f"{_quote_command('fix', names[0])} prepares a VM for live migration"
         return NoBalance(f"{some_of(names)} on {node} cannot migrate live", fix)
     if names := [vm.id for vm in fixed if vm.constraints]:
         clear = _quote_command("clear", names[0])
-        fix = f"keep those that are intended; {clear} makes that VM lose its home and its bans"
+        fix = f"keep those that are intentional; {clear} removes that VM's preferred node and bans"
         return NoBalance(f"bans or preferences keep {some_of(names)} on {node}", fix)
     return _explain_fixed(fixed[0])
 
@@ -76,7 +76,7 @@ def _explain_fixed(vm: VM) -> NoBalance:
         why = f"{vm.id} moves only with its group {vm.group}"
         return NoBalance(why, "move it with `vmferry migrate`")
     reason = next((each.reason for each in vm.obstacles if each.node != vm.node), None)
-    why = with_reason(f"{vm.id} is not free to leave {vm.node}", reason)
+    why = with_reason(f"{vm.id} cannot freely leave {vm.node}", reason)
     return NoBalance(why, f"see {_quote_command('preview', vm.id)}")
 
 

@@ -101,7 +101,7 @@ def _left(cluster: Cluster, vm: VM, action: Action | None) -> Verdict:
         return Verdict((vm.id,), target, VerdictKind.LIVE, actions=(action,))
     why = (vm.live_migration.possible is False and vm.live_migration.reason) or action.reason
     if action.kind is ActionKind.STOP:
-        why = "no other node can take it: its guest would be stopped"
+        why = "no other node can take it, so its guest would be stopped"
     reasons = (why or "it depends on a resource that must itself stop",)
     return Verdict((vm.id,), target, VerdictKind.REBOOT, reasons, (action,), (vm.id,))
 

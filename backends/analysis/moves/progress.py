@@ -105,7 +105,7 @@ def progress_text(migration: Migration, *, is_narrow: bool = False) -> str:
     if migration.throttle_percent:
         words.append(f"throttled {migration.throttle_percent} %")
     if migration.stalled:
-        words.append("does not converge")
+        words.append("not converging")
     elif time_left := estimate_time_left(migration):
         words.append(time_left.short if is_narrow else time_left.text)
     return ", ".join(words)

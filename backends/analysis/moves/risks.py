@@ -32,7 +32,7 @@ def risks(
     for (timeout_s, answer), names in _failures(cluster, copied, going, "migrate_from"):
         yield (
             f"if {any_of(names)} is not confirmed as running on the target within "
-            f"{_span(timeout_s)} after the copy, {answer} (on-fail of migrate_from)"
+            f"{_span(timeout_s)} after the memory copy, {answer} (on-fail of migrate_from)"
         )
     yield from failed_stops(cluster, vms)
     yield from _too_slow(vms)
@@ -54,10 +54,10 @@ def failed_stops(cluster: Cluster, vms: Sequence[VM]) -> Iterator[str]:
         others = [each.id for each in cluster.vms if each.node == node and each.id not in names]
         guests = f" ({some_of(others)})" if others else ""
         there = "there" if len(names) == 1 else "still there"
-        restarts = f"which restarts all guests {there}{guests} and the migrated one"
+        restarts = f"which restarts all guests {there}{guests} and the migrated guest"
         found[f"Pacemaker {verb} {node}, {restarts}"] = names
     for answer, names in found.items():
-        yield f"if the stop of {any_of(names)} on its source fails after the migration, {answer}"
+        yield f"if stopping {any_of(names)} on the source node fails after the migration, {answer}"
 
 
 _RESTARTS = "Pacemaker restarts the guest"
@@ -95,7 +95,7 @@ def _answer(cluster: Cluster, on_fail: str | None, nodes: Sequence[str]) -> str 
         case "block":
             return None
         case "fence":
-            return f"Pacemaker fences {where}, with all guests there{guests}"
+            return f"Pacemaker fences {where}, including all guests there{guests}"
         case "standby":
             return (
                 f"Pacemaker puts {where} into standby, and all VMs there{guests} have to leave "
@@ -116,13 +116,13 @@ def _too_slow(vms: Sequence[VM]) -> Iterator[str]:
             timeout_s = vm.migrate_to_timeout_s
             if timeout_s is not None and needed_s > timeout_s:
                 yield (
-                    f"{vm.id} needs {needed_s:.0f} s at its migration speed, but the timeout of "
-                    f"migrate_to is {timeout_s:.0f} s"
+                    f"{vm.id} needs {needed_s:.0f} s at its migration speed, but the migrate_to "
+                    f"timeout is {timeout_s:.0f} s"
                 )
 
 
 def _span(timeout_s: float | None) -> str:
-    return f"{timeout_s:.0f} s" if timeout_s is not None else "its timeout, which is not known"
+    return f"{timeout_s:.0f} s" if timeout_s is not None else "its timeout (which is unknown)"
 
 
 def unknown_libvirt(
@@ -139,8 +139,8 @@ def unknown_libvirt(
             reason = node.hypervisor.reason
             if reason is not None and name not in unchecked:
                 yield (
-                    f"the state of libvirt on {name} is not known ({reason}): if it is down, the "
-                    "migration fails"
+                    f"the state of libvirt on {name} is unknown ({reason}); if it is down, the "
+                    "migration will fail"
                 )
 
 
@@ -154,7 +154,7 @@ def automatic_protection(
     """
     missing = {vm.id: unprotected(cluster, vm) for vm in vms}
     if protected := [name for name, why in missing.items() if why is None]:
-        others = ", and likewise for the others" if len(protected) > 1 else ""
+        others = ", and the same for the other VMs" if len(protected) > 1 else ""
         yield (
             f"{_changes(protected, moved)}, vmferry puts the VM into maintenance mode until the "
             "migration has ended, or longer if Pacemaker would then stop other guests. It runs "
@@ -174,7 +174,7 @@ def automatic_protection(
 def _changes(names: Sequence[str], moved: bool) -> str:
     """The changes during the copy that would endanger these VMs, as an if-clause."""
     changed = "the DC, a constraint or the target" if moved else "the DC or the target"
-    return f"if {changed} changes while {any_of(names)} migrates"
+    return f"if {changed} changes while {any_of(names)} is migrating"
 
 
 def possible_failures(cluster: Cluster, verdict: Verdict) -> tuple[FailedOperation, ...]:

@@ -46,9 +46,9 @@ def explain_ties(cluster: Cluster, moved: Sequence[str], name: str, node: str) -
     for vm in tied:
         lasting = [each.reason for each in vm.obstacles if each.node == node and not each.needs]
         if ban := deliberate_bans(vm).get(node):
-            lasting.append(f"{ban.id} bans it from there")
+            lasting.append(f"{ban.id} bans it from that node")
         if ban := find_ban(cluster, as_group(vm), node):
-            lasting.append(f"{ban.id} bans its group from there")
+            lasting.append(f"{ban.id} bans its group from that node")
         if lasting:
             return f"it must run on the same node as {vm.id}, which cannot go there ({lasting[0]})"
     others = [vm for vm in tied if vm.id not in moved]

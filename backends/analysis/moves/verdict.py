@@ -76,7 +76,7 @@ def _find_objections(cluster: Cluster, vms: tuple[str, ...], name: str) -> Itera
     if node is None:
         yield f"there is no node {name}"
     elif (never := why_cannot_host(cluster, name)) is not None:
-        yield f"{never}: no VM can run there"
+        yield f"{never}, so no VM can run there"
     elif not node.can_host:
         yield f"{name} cannot take it: {why_no_vm_starts(node.state)}"
     elif (down := why_no_libvirt(cluster, name)) is not None:
@@ -84,7 +84,7 @@ def _find_objections(cluster: Cluster, vms: tuple[str, ...], name: str) -> Itera
             if is_banned(vm, name):  # To start libvirt there would not help.
                 yield from _find_objections_there(cluster, vm, name)
                 yield _why_not_there(cluster, vm.id, name, None)
-        yield f"{down}: no VM can be started there"
+        yield f"{down}, so no VM can be started there"
     for vm in known:
         yield from _find_objections_there(cluster, vm, name)
     if (reason := why_unsupported(cluster)) is not None:
@@ -94,7 +94,7 @@ def _find_objections(cluster: Cluster, vms: tuple[str, ...], name: str) -> Itera
 def _find_objections_anywhere(cluster: Cluster, vm: VM) -> Iterator[str]:
     """Yield why the VM cannot be moved to any node."""
     if vm.orphan:
-        yield f"{vm.id} is no longer in the configuration: Pacemaker would stop it, not move it"
+        yield f"{vm.id} is no longer in the configuration, so Pacemaker would stop it instead"
     elif cluster.migration(vm.id) is not None:
         yield f"{vm.id} is already migrating"
     elif vm.found_on:
@@ -108,7 +108,7 @@ def _find_objections_anywhere(cluster: Cluster, vm: VM) -> Iterator[str]:
     elif vm.maintenance:
         yield f"{vm.id} is in maintenance mode"
     elif not vm.managed:
-        yield f"{vm.id} is {unmanaged_text(cluster, vm)}: Pacemaker would not move it"
+        yield f"{vm.id} is {unmanaged_text(cluster, vm)}, so Pacemaker would not move it"
     elif (source := cluster.node(vm.node)) is not None and source.state in (
         NodeState.MAINTENANCE,
         NodeState.UNCLEAN,
@@ -189,12 +189,12 @@ def count_pending(cluster: Cluster, pending: Mapping[str, str], verdict: Verdict
         return verdict
     own = [each for each in verdict.actions if pending.get(each.resource) != verdict.node]
     arrivals = _sum_arrivals(expect_memory(cluster, pending), verdict.node, own)
-    when = " after the moves under way" if pending else ""
+    when = " after the moves in progress" if pending else ""
     shortages = tuple(text + when for text in _describe_shortages(arrivals))
 
     restarts = [vm for vm in verdict.vms if verdict.restarts(vm)]
     evacuations = {
-        f"{each.by} is emptying {verdict.node}, and would move it away again"
+        f"{each.by} is evacuating {verdict.node}, which would move the VM away again"
         for each in cluster.records
         if each.evacuates == verdict.node and not each.is_abandoned
     }
@@ -249,7 +249,7 @@ def _describe_lowered_stickiness(cluster: Cluster, vms: Sequence[str]) -> Iterat
     """Yield a note for each VM that can move only with a lower stickiness."""
     for vm in map(cluster.vm, vms):
         if vm is not None and vm.is_stuck:
-            yield f"the resource-stickiness of {vm.id} is INFINITY: the move lowers it temporarily"
+            yield f"the resource-stickiness of {vm.id} is INFINITY; the move lowers it temporarily"
 
 
 def _find_lifted_bans(cluster: Cluster, vms: Sequence[str], node: str) -> Iterator[str]:
@@ -286,7 +286,7 @@ def _describe_return(action: Action) -> str:
     """Say where a VM goes once the constraint of its move is removed."""
     how = "" if action.kind is ActionKind.MIGRATE else ", with a restart"
     return (
-        f"{action.resource} will return to {action.target} once the constraint of the move is "
+        f"{action.resource} will return to {action.target} once the move's constraint is "
         f"removed{how}"
     )
 
@@ -329,22 +329,22 @@ def _why_reboot(cluster: Cluster, action: Action) -> str:
 
 
 def describe_reboot(vm: str, why: str) -> str:
-    return f"{why}: {vm} would be stopped and started again"
+    return f"{why}, so {vm} would be shut down and started again"
 
 
 def _describe_later_action(cluster: Cluster, action: Action) -> str:
     """Describe an action that would follow the removal of the move's constraint."""
     text = _describe_action(cluster, action)
     if why_migration_fails(cluster, action) is not None:
-        return f"{text}: the constraint of the move stays"
+        return f"{text}, so the move's constraint will stay"
     return text
 
 
 def _describe_action(cluster: Cluster, action: Action) -> str:
     """Describe an action, and add if it would fail or stop a guest."""
     if (why := why_migration_fails(cluster, action)) is not None:
-        return f"{action}, which fails: {why}"
-    return f"{action}{' (its guest is stopped)' if stops_guest(cluster, action) else ''}"
+        return f"{action}, which would fail: {why}"
+    return f"{action}{' (this stops its guest)' if stops_guest(cluster, action) else ''}"
 
 
 def _sum_arrivals(cluster: Cluster, node: str, actions: Sequence[Action]) -> list[Memory]:
@@ -367,7 +367,7 @@ def _describe_shortages(arrivals: Sequence[Memory]) -> Iterator[str]:
         if memory.shortage:
             needed, free = (memory.added or 0) / GiB, (memory.free or 0) / GiB
             pages = " of huge pages" if memory.huge_pages else ""
-            yield f"{needed:.1f} GiB{pages} needed, {memory.node} has {free:.1f} GiB free"
+            yield f"{needed:.1f} GiB{pages} needed, but {memory.node} has only {free:.1f} GiB free"
 
 
 def make_plan(cluster: Cluster, verdict: Verdict, *, keep: bool = False) -> Plan:
@@ -410,7 +410,7 @@ def how_to_keep(verdict: Verdict) -> Iterator[str]:
     """Yield advice on keeping VMs on the target, if they would return."""
     if verdict.returns_to is not None:
         names = all_of(verdict.returning or verdict.vms)
-        yield f"to keep {names} on {verdict.node}, keep the constraint of the move"
+        yield f"to keep {names} on {verdict.node}, keep the move's constraint"
 
 
 def _list_other_migrating(verdict: Verdict) -> tuple[str, ...]:
@@ -426,7 +426,7 @@ def _describe_steps(vm: VM, verdict: Verdict, *, keep: bool) -> Iterator[str]:
         return
     for lifted in vm.constraints:
         if lifted.kind is ConstraintKind.BAN and lifted.node == verdict.node:
-            yield f"remove {lifted.id}: {vm.id} may run on {lifted.node} again"
+            yield f"remove {lifted.id}, so that {vm.id} can run on {lifted.node} again"
     if ran_on_before(vm, verdict.node):
         yield history_commands.clear_node_history(vm.id, verdict.node).purpose
     yield f"set a constraint: {vm.id} prefers {verdict.node}"
@@ -438,12 +438,12 @@ def _describe_steps(vm: VM, verdict: Verdict, *, keep: bool) -> Iterator[str]:
         yield f"wait until Pacemaker has stopped {vm.id} and has dealt with the failure"
     elif vm.id in verdict.reboots:
         yield f"Pacemaker shuts {vm.id} down on {vm.node} and starts it on {verdict.node}"
-        yield f"wait until it runs on {verdict.node}"
+        yield f"wait until it is running on {verdict.node}"
     else:
         yield f"Pacemaker migrates {vm.id} live from {vm.node} to {verdict.node}"
         yield (
-            f"wait until it runs on {verdict.node} and no longer on {vm.node}, and check that it "
-            "was not restarted"
+            f"wait until it is running on {verdict.node} and no longer on {vm.node}, "
+            "then check that it was not restarted"
         )
     yield "keep the constraint" if keep else "remove the constraint"
 

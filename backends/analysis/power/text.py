@@ -31,7 +31,9 @@ def describe_power(cluster: Cluster, power: Power) -> str:
         return f"the cluster is stopping; {KEEP_STORAGE_ON}"
     if power.is_start:
         return f"the start is incomplete; {KEEP_STORAGE_ON} ({_describe_rest(cluster)})"
-    facts = [*_describe_guests(power), *_describe_resources(power)] or ["Pacemaker still runs"]
+    facts = [*_describe_guests(power), *_describe_resources(power)] or [
+        "Pacemaker is still running"
+    ]
     return f"the shutdown is incomplete; {KEEP_STORAGE_ON} ({'; '.join(facts)})"
 
 
@@ -93,18 +95,18 @@ def _describe_guests(power: Power) -> Iterator[str]:
         names = [*dict.fromkeys(name for name, _ in guests)]
         yield f"{_still_run(names)} on {some_of(sorted({node for _, node in guests}))}"
     if unknown := power.activity.unknown_nodes:
-        yield f"not known what runs on {some_of(unknown)}"
+        yield f"cannot tell what is running on {some_of(unknown)}"
 
 
 def _describe_resources(power: Power) -> Iterator[str]:
     if power.activity.resources:
         yield _still_run(power.activity.resources)
     elif not power.activity.are_resources_known:
-        yield "not known whether the storage has stopped"
+        yield "cannot tell whether the storage has stopped"
 
 
 def _still_run(names: Sequence[str]) -> str:
-    return f"{some_of(names)} still {'run' if names[1:] else 'runs'}"
+    return f"{some_of(names)} {'are' if names[1:] else 'is'} still running"
 
 
 def _describe_rest(cluster: Cluster) -> str:
@@ -112,20 +114,20 @@ def _describe_rest(cluster: Cluster) -> str:
     names = [vm.id for vm in list_marked_vms(cluster) if not presence(cluster, vm).is_up]
     names += (each.id for each in list_marked_services(cluster) if not each.roles)
     if not names:
-        return "the settings are not restored yet"
+        return "the settings have not been restored yet"
     return f"{some_of(names)} {'have' if names[1:] else 'has'} not started"
 
 
 def _describe_pacemaker(cluster: Cluster, power: Power) -> str:
     if not power.pacemaker_nodes:
-        return "stopped" if power.is_at_rest else "does not answer"
+        return "stopped" if power.is_at_rest else "not responding"
     quorum = ", without quorum" if cluster.quorum is False else ""
-    return f"runs on {len(power.pacemaker_nodes)} of {len(list_hosts(cluster))} nodes{quorum}"
+    return f"running on {len(power.pacemaker_nodes)} of {len(list_hosts(cluster))} nodes{quorum}"
 
 
 def _describe_nodes(cluster: Cluster, power: Power) -> str:
     total, silent = len(list_hosts(cluster)), power.silent_nodes
     if len(silent) == total:
-        return "off (none answers)" if power.is_at_rest else "none answers"
-    others = f"; no answer from {some_of(silent)}" if silent else ""
+        return "off (no response)" if power.is_at_rest else "none is responding"
+    others = f"; no response from {some_of(silent)}" if silent else ""
     return f"{total - len(silent)} of {total} on{others}"

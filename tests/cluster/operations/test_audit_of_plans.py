@@ -40,5 +40,7 @@ async def test_plan_reports_when_a_move_breaks_or_restores_failover(
     there, back = said
     (warning,) = there.warnings
     assert warning.startswith("if bravo failed afterwards, db1 would not come back (")
-    assert back.improvements == ("afterwards the cluster can lose any node again",)
+    assert back.improvements == (
+        "afterwards the cluster can again survive the failure of any one node",
+    )
     assert there.improvements == back.warnings == ()

@@ -163,7 +163,9 @@ def test_recovery_of_dead_guest_is_not_reported_as_unexpected(operator, aftermat
     lab.wait(lab.cluster.failures, PATIENCE_S, "the failure")
     assert "web2" not in observe(lab).processes
     ended = operator.run("abort", "web2", "--yes")
-    assert "still runs" not in ended.said and "without your consent" not in ended.said
+    assert (
+        "guest is still running" not in ended.said and "without your confirmation" not in ended.said
+    )
     ended.expect(DONE)
     aftermath.expect_reboot("web2", Cause.POWER)
     aftermath.check()

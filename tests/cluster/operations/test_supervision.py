@@ -110,7 +110,9 @@ def test_a_guest_that_cannot_converge(vmferry, aftermath, words):
     with busy_after_the_plan(vmferry.lab, aftermath) as resume:
         result = vmferry.run(*words, at=BEFORE_THE_MOVE, then=resume, code=1)
         assert max(pauses_ms(result)) == BUDGET_MS
-        assert re.search(r"would do: --max-pause \d+ms", f"{result.said}{result.documents[-1]}")
+        assert re.search(
+            r"of downtime with --max-pause \d+ms", f"{result.said}{result.documents[-1]}"
+        )
         check_stayed(vmferry, aftermath)
 
 

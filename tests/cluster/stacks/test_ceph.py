@@ -39,7 +39,7 @@ def test_healthy_ceph_raises_no_alarm(site):
     site.record("ceph")
     assert site.problems("storage") == []
     assert_check(site, OK)
-    assert "can lose any node" in site.vmferry("audit").stdout
+    assert "can survive the failure of any one node" in site.vmferry("audit").stdout
 
 
 @contextmanager
@@ -68,7 +68,9 @@ def test_the_only_node_with_the_admin_key_answers_for_the_others(site):
         with site.fault(faults.osd_down("charlie")):
             site.sh("charlie", "retry sh -c 'ceph health | grep -q Degraded'")
             assert re.search("waits for .*Ceph needs bravo.*EBUSY", plan_reboot(site, "bravo"))
-            assert re.search("cannot lose|failover is impossible", site.vmferry("audit").stdout)
+            assert re.search(
+                "cannot afford to lose|failover is impossible", site.vmferry("audit").stdout
+            )
             with without_admin_key(site, "charlie"):  # The guest's key still shows the health.
                 assert re.search("waits for .*Degraded", plan_reboot(site, "bravo"))
 
@@ -100,7 +102,9 @@ def test_with_a_monitor_down_a_second_one_cannot_be_lost(site):
     with site.fault(faults.monitor_down("charlie")):
         site.record("ceph", "monitor-down")
         assert_check(site, WARNING, "mons down")
-        assert re.search("cannot lose|failover is impossible", site.vmferry("audit").stdout)
+        assert re.search(
+            "cannot afford to lose|failover is impossible", site.vmferry("audit").stdout
+        )
         with site.fault(Fault("bravo", "end ceph-mon", "systemctl start ceph-mon")):
             site.sh("alpha", "retry sh -c '! timeout 5 ceph health'")  # until the lease has ended
             assert_check(site, CRITICAL, "no quorum")
@@ -111,7 +115,9 @@ def test_with_an_osd_down_the_loss_of_a_second_freezes_the_guest(site):
         site.sh("alpha", "retry sh -c 'ceph pg stat | grep undersized | grep -Eqv \"clean|peer\"'")
         site.record("ceph", "osd-down")
         assert_check(site, WARNING, "1 osds down")
-        assert re.search("cannot lose|failover is impossible", site.vmferry("audit").stdout)
+        assert re.search(
+            "cannot afford to lose|failover is impossible", site.vmferry("audit").stdout
+        )
         assert is_live(site, "charlie") and site.migrates(VM, "charlie")
         with site.fault(faults.osd_down("bravo")):
             site.record("ceph", "two-osds-down")

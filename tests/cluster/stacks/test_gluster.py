@@ -29,7 +29,7 @@ def test_healthy_gluster_raises_no_alarm(site):
     site.record("gluster")
     assert site.problems("storage") == []
     assert site.vmferry("check").returncode == 0
-    assert "can lose any node" in site.vmferry("audit").stdout
+    assert "can survive the failure of any one node" in site.vmferry("audit").stdout
 
 
 def test_a_missing_mount_fails_a_move_until_the_advice_is_pasted(site):
@@ -55,7 +55,7 @@ def test_a_hung_mount_without_guests_is_a_warning_and_a_caveat(site):
         check = site.vmferry("check")
         assert check.returncode == 1 and "/mnt/gv (bravo:/gv) hangs" in check.stdout
         audit = site.vmferry("audit").stdout
-        assert "can lose any node" not in audit and "/mnt/gv" in audit
+        assert "can survive the failure of any one node" not in audit and "/mnt/gv" in audit
 
 
 def test_a_hung_mount_below_guests_stops_neither_the_board_nor_check(site):
@@ -78,7 +78,9 @@ def test_a_lost_brick_is_a_warning_until_the_advice_is_pasted(site):
         site.record("gluster", "brick-down")
         check = site.vmferry("check")
         assert check.returncode == 1 and "has lost redundancy" in check.stdout
-        assert re.search("cannot lose|failover is impossible", site.vmferry("audit").stdout)
+        assert re.search(
+            "cannot afford to lose|failover is impossible", site.vmferry("audit").stdout
+        )
         site.paste(site.problems("storage"))
         site.sh("alpha", "retry gluster_is_healthy")
 

@@ -81,7 +81,9 @@ def growth(site):
     after = measure_nodes(site)
     report(f"in {len(lines)} runs, {time.monotonic() - began:.0f} s", before, after)
 
-    unfinished = [line for line in lines if "vms_running" not in line or "not known which" in line]
+    unfinished = [
+        line for line in lines if "vms_running" not in line or "cannot tell which" in line
+    ]
     assert not unfinished
     return {node: after[node] - before[node] for node in before}
 

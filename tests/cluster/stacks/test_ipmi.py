@@ -94,7 +94,10 @@ def test_a_wrong_bmc_password_gets_its_cause_and_advice_that_works(site):
             found = [each for each in site.problems() if each["check"] == "fencing"]
         site.paste(found)
         assert "Failed" not in site.sh("alpha", "crm_mon -1")
-    assert "can lose any node" not in audit.stdout and "fence charlie" in audit.stdout
+    assert (
+        "can survive the failure of any one node" not in audit.stdout
+        and "fence charlie" in audit.stdout
+    )
     assert all("Unable to obtain correct plug status" in each for each in said)
     assert "password of ipmi-charlie" in said[0]
 

@@ -107,7 +107,7 @@ def test_no_guest_starts_where_virtlockd_has_died(site):
         site.sh(second, "retry sh -c '[ $(ps -o etimes= -C libvirtd) -gt 45 ]'")
         site.sh(second, "systemctl start virtlockd")
         site.record("virtlockd", "dead-and-restarted", checks=(locking.CHECK,))
-        assert f"cannot lose {site.lab.where(VM)}" in site.vmferry("audit").stdout
+        assert f"cannot afford to lose {site.lab.where(VM)}" in site.vmferry("audit").stdout
         for node in (first, second):
             assert expects_failure(site, node)
             assert not site.starts(VM, node) and not site.migrates(VM, node)

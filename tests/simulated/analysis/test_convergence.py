@@ -128,7 +128,7 @@ def test_passes_that_do_not_shrink_count_more_than_a_low_dirty_rate() -> None:
     assert [round(each.percent, 2) for each in tracked] == [90, 97.75, 97.75, 97.8, 97.8]
     assert kind(*seen) is ForecastKind.STALLED
     assert progress_text(replace(tracked[-1], throttle_percent=30)) == (
-        "pass 3, stuck at 880 MiB, throttled 30 %, does not converge"
+        "pass 3, stuck at 880 MiB, throttled 30 %, not converging"
     )
 
 

@@ -9,6 +9,7 @@ from backends.analysis.health.assessment import HealthAssessor, judge_health
 from backends.analysis.health.problems import Grade, Health, HealthInputs
 from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.analysis.moves.queue import Move, QueueItem, QueueState
+from backends.analysis.states import describe_silence
 from backends.clusters.simulated import SCENARIOS, SimulatedBackend
 from backends.model.cluster import (
     Cluster,
@@ -115,7 +116,7 @@ def test_a_migration_first_seen_in_a_late_pass_is_not_fine() -> None:
         "web1", "alpha", "bravo", Phase.COPYING, iteration=9, pass_bytes=(1,), deadline_s=20
     )
     cluster = replace(WELL, vms=(replace(vm(), migrate_to_on_fail=None),), migrations=(migration,))
-    assert "REBOOT of web1 in 0:20 unless" in health(cluster).worst.text
+    assert "web1 will be REBOOTED in 0:20 unless" in health(cluster).worst.text
 
 
 @pytest.mark.parametrize(
@@ -199,7 +200,15 @@ async def test_libvirt_that_is_silent_is_one_problem_whatever_it_touches() -> No
         fails = Mobility(MobilityKind.FAILS, "libvirt is down on delta")
         mobilities = {each.id: fails for each in cluster.vms if each.node == "delta"}
         (only,) = health(cluster, HealthInputs(mobilities=mobilities)).urgent
-    assert only.text.startswith("libvirt on delta does not answer")
+    assert only.text.startswith("libvirt on delta is not responding")
+
+
+async def test_a_node_that_is_not_responding_is_not_reported_as_its_libvirt() -> None:
+    async with SimulatedBackend(speed=0, scenario="calm") as backend:
+        backend.world.state.hosts["bravo"].alive = False
+        await backend.advance(0)
+        (stale,) = backend.world.cluster().stale
+    assert describe_silence(stale.source, stale.node, stale.reason) == "bravo is not responding"
 
 
 def test_one_finding_for_many_vms_is_one_problem() -> None:

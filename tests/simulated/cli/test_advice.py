@@ -65,7 +65,7 @@ def test_a_failure_that_did_not_come_is_a_live_migration(vmferry: Vmferry) -> No
     backend = Faulty(speed=100)
     ended = vmferry("migrate", "web1", "bravo", "--yes", "--allow-reboot", on=backend)
     assert ended.code == 0
-    assert "web1 is on bravo: " in ended.err
+    assert "web1 is now running on bravo: " in ended.err
 
 
 @pytest.mark.parametrize("command", ["preview", "migrate"])

@@ -84,7 +84,7 @@ def test_a_healthy_cluster_may_lose_any_node(vmferry: Vmferry) -> None:
     ended = vmferry("audit", on=healthy())
     assert (ended.code, ended.err) == (0, "")
     first, *rest = ended.out.splitlines()
-    assert first == "the cluster can lose any node"
+    assert first == "the cluster can survive the failure of any one node"
     assert [line.partition(",")[0] for line in rest] == [
         *("if alpha failed", "if bravo failed", "if charlie failed", "no fencing of alpha"),
     ]
@@ -109,7 +109,8 @@ def test_leftover_bans_are_named_with_their_author(vmferry: Vmferry) -> None:
     assert ended.code == 1
     first = ended.out.splitlines()[0]
     assert first.startswith(
-        "the cluster cannot lose bravo: web2 would not come back (banned from alpha and charlie by "
+        "the cluster cannot afford to lose bravo: web2 would not come back "
+        "(banned from alpha and charlie by "
     )
     assert "carl" in first and ", today " in first
 
@@ -118,7 +119,7 @@ def test_pairs_are_simulated_on_demand(vmferry: Vmferry) -> None:
     ended = vmferry("audit", "--pairs", on=healthy())
     assert ended.code == 1
     lines = ended.out.splitlines()
-    assert lines[0] == "the cluster can lose any node"
+    assert lines[0] == "the cluster can survive the failure of any one node"
     assert "if alpha and bravo failed, quorum would be lost and 12 VMs would stop" in lines
 
 
@@ -143,7 +144,7 @@ def test_an_unreachable_cluster_leaves_stdout_empty(vmferry: Vmferry) -> None:
 
 def test_a_plan_says_that_it_mends_it_and_nothing_if_it_changes_nothing(vmferry: Vmferry) -> None:
     mends = vmferry("preview", "web2", "alpha", on=with_bans())
-    assert "  afterwards the cluster can lose any node again\n" in mends.out
+    assert "  afterwards the cluster can again survive the failure of any one node\n" in mends.out
     other = vmferry("preview", "web1", "charlie", on=with_bans())
     assert other.code == 0 and " lose " not in other.out
 

@@ -37,7 +37,7 @@ def test_a_stop_warns_only_of_a_short_timeout_and_json_has_both(vmferry):
     for needless in ("175 s", "Memory", "STOPS OR REBOOTS"):
         assert needless not in ended.err
     warnings = json.loads(ended.out)["warnings"]
-    assert "web1 has 175 s to shut down, then the power is cut" in warnings
+    assert "web1 has 175 s to shut down before the power is cut" in warnings
 
 
 @pytest.mark.parametrize(
@@ -70,5 +70,5 @@ def test_a_shutdown_without_time_to_plan_names_each_guest_once(vmferry, monkeypa
 
 def test_a_move_reports_its_arrival_once_and_no_bookkeeping(vmferry):
     said = vmferry("move", "web1", "bravo", "--yes", on=calm()).err
-    assert said.count("web1 is on bravo") == 1
+    assert said.count("web1 is now running on bravo") == 1
     assert "constraint" not in said

@@ -186,7 +186,7 @@ async def compare_board(backend, journal, status, survives):
         await operator.pilot.pause()
         header = operator.lines()[0]
     is_outage = any(each["down"] for each in status["problems"])
-    assert not re.search("✔ (can lose|failover)", header) or (survives and not is_outage)
+    assert not re.search(r"✔ (N\+1 OK|failover)", header) or (survives and not is_outage)
     assert ("✔ quorum" in header) == status["cluster"]["quorum"]
     assert ("DOWN" in header.upper()) or not first(status["problems"]).get("down")
 

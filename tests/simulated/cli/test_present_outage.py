@@ -204,7 +204,7 @@ def test_check_waits_for_libvirts_figures_of_a_migration(vmferry):
 
 def test_a_lost_quorum_has_advice_for_nodes_that_stay_dead(vmferry):
     said = vmferry("status", on=after("quorum-loss", 80)).out
-    assert said.index("power of charlie and delta is off") < said.index("corosync-quorumtool -e 2")
+    assert said.index("power to charlie and delta is off") < said.index("corosync-quorumtool -e 2")
     plan = vmferry("confirm-fencing", "delta", "--dry-run", on=after("quorum-loss", 80)).out
     assert "stay down until the cluster has quorum" in plan and "stopped or moved" not in plan
 

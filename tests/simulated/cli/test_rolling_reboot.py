@@ -204,7 +204,7 @@ def test_the_plan_names_a_guest_that_pacemaker_does_not_manage(vmferry: Vmferry)
     backend = SimulatedBackend(3, 3, 1, 0)
     start_by_hand(backend.world.state, "wiki", "alpha")
     ended = vmferry("rolling-reboot", "alpha", "--dry-run", on=backend)
-    assert "wiki runs on alpha, and Pacemaker does not manage it" in ended.out + ended.err
+    assert "wiki is running on alpha, but Pacemaker does not manage it" in ended.out + ended.err
 
 
 @pytest.mark.parametrize("start", [(), ("--start",)])
@@ -222,7 +222,7 @@ def test_a_guest_left_off_is_critical_and_giving_up_can_start_it(vmferry: Vmferr
     if start:
         assert mail.host is not None and mail.target_role == role and "OFF" not in said
     else:
-        assert mail.host is None and "add --start" in said and "has ended; mail is OFF" in said
+        assert mail.host is None and "add --start" in said and "was abandoned; mail is OFF" in said
 
 
 def test_the_plan_of_a_rolling_reboot_is_short(vmferry: Vmferry) -> None:

@@ -74,7 +74,7 @@ def test_a_command_names_the_vms_of_a_tag(vmferry, command):
         ("stop tag:", "the tags are: db, dev"),
         ("stop ,", "no VM"),
         ("stop infra", "write tag:infra"),
-        ("release tag:web", "name a single VM"),
+        ("release tag:web", "specify a single VM"),
         ("restart alpha", "`vmferry rolling-reboot alpha`"),
     ],
 )

@@ -98,10 +98,10 @@ def test_why_of_now_begins_with_what_still_stands_in_the_way_and_then_the_outage
     assert ended.code == 0
     problem, step, _, outage = ended.out.splitlines()[:4]
     assert problem.startswith("web1 can run only on bravo")
-    assert "unless they are on purpose" in step and ended.out.count("vmferry clear web1") == 1
+    assert "unless they are intentional" in step and ended.out.count("vmferry clear web1") == 1
     assert outage.startswith("web1 went down with bravo and stayed down for 4 min")
     assert "banned from" in outage and "(by carl" in outage
-    assert "\nweb1 runs on bravo\n  bravo has the highest score for it (100)\n" in ended.out
+    assert "\nweb1 is running on bravo\n  bravo has the highest score for it (100)\n" in ended.out
     assert "also: web1 was rebooted and was down for" in ended.out
 
 
@@ -117,7 +117,7 @@ def test_why_of_now_as_json(vmferry: Callable[..., Ended]) -> None:
     msgspec.json.decode(ended.out, type=WhySchema)
     now = json.loads(ended.out)["now"]
     assert now["text"] == "staging is not running"
-    assert "its target role is Stopped: somebody has stopped it" in now["reasons"]
+    assert "somebody has stopped it (its target role is Stopped)" in now["reasons"]
     assert {place["score"] for place in now["places"]} == {-1_000_000}
 
 
@@ -127,7 +127,7 @@ def test_why_of_a_node_tells_what_keeps_vms_from_it(vmferry: Callable[..., Ended
     backend.world.advance(120)
     said = vmferry("why", "bravo", on=backend).out
     assert said.startswith(
-        "bravo is in standby, with 0 VMs\n  it is in standby: nothing is started"
+        "bravo is in standby, with 0 VMs\n  it is in standby, so nothing is started"
     )
     assert "bravo was put in standby (by root with crm_standby on alpha)" in said
 

@@ -18,7 +18,7 @@ async def test_a_libvirt_that_has_not_answered_yet_is_named_as_that() -> None:
         backend._states.publish(replace(backend.cluster, nodes=(silent, *others)))
         seen = (await backend.settled(within_s=0.05)).nodes
         assert seen[0].hypervisor.state is HypervisorState.UNKNOWN
-        assert seen[0].hypervisor.reason == "it has not answered within 0.05 s"
+        assert seen[0].hypervisor.reason == "it did not respond within 0.05 s"
         assert seen[1:] == tuple(others)
 
 

@@ -136,7 +136,7 @@ async def test_a_scheduler_that_says_nothing_is_not_waited_for(
         report = await examine(backend)
     unknown = [each for each in report.findings if each.check == "dependencies"]
     assert unknown and all(each.state is State.UNKNOWN for each in unknown)
-    assert "the scheduler did not answer within" in unknown[0].seen
+    assert "the scheduler did not respond within" in unknown[0].seen
 
 
 async def test_only_vms_that_a_joint_prediction_leaves_out_are_asked_about_alone() -> None:

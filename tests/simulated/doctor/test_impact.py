@@ -105,13 +105,18 @@ def test_a_loss_has_to_be_named():
 @pytest.mark.parametrize(
     ("daemon", "answers", "verdict"),
     [
-        ("ceph-osd", osd_answers("healthy"), "can lose any"),
-        ("ceph-osd", osd_answers("no-keyring"), "can lose any node, if the storage can spare it"),
-        ("ceph-osd", osd_answers("osd-down"), "cannot lose bravo"),
+        ("ceph-osd", osd_answers("healthy"), "can survive"),
+        (
+            "ceph-osd",
+            osd_answers("no-keyring"),
+            "can survive the failure of any one node, "
+            "if the storage keeps working without that node",
+        ),
+        ("ceph-osd", osd_answers("osd-down"), "cannot afford to lose bravo"),
         ("ceph-osd", osd_answers("healthy", health="osd-down"), "would restart"),
         ("ceph-osd", {"ceph osd": (), "ceph health": ()}, "would restart"),
-        ("ceph-osd", {"ceph osd": (127,), "ceph health": (127,)}, "can lose any"),
-        ("ceph-mds", {"ceph mds": (16, "")}, "can lose any"),
+        ("ceph-osd", {"ceph osd": (127,), "ceph health": (127,)}, "can survive"),
+        ("ceph-mds", {"ceph mds": (16, "")}, "can survive"),
     ],
 )
 async def test_the_audit_asks_ceph(backend, daemon, answers, verdict):
@@ -125,7 +130,7 @@ async def test_no_vm_comes_back_if_virtlockd_is_dead_on_all_survivors(backend):
     sockets = dict.fromkeys(settings, ProbeResult(0, ""))
     dead = virtlockd.judge(settings, sockets, frozenset(), lambda _: Fix(()))
     found = await audit_with(backend, *dead)
-    assert summary(found, 0).startswith(f"cannot lose {home}:")
+    assert summary(found, 0).startswith(f"cannot afford to lose {home}:")
     assert "virtlockd is not listening" in summary(found, 0)
     assert not audit_change(found, await audit(backend), 0, "afterwards").improvements
 
@@ -180,5 +185,5 @@ async def test_a_fitting_has_the_warnings_and_unknowns_of_its_vm(backend, monkey
     check = Check(Topic.DEVICES, "novelty", lambda _: (finding(AT_START, vm=vm.id), unknown))
     monkeypatch.setattr("backends.doctor.examine.CHECKS", (*CHECKS, check))
     fitting = await plan_fitting(backend, await backend.configuration(), vm)
-    assert [each.text for each in fitting.remaining] == ["the doctor: novelty: seen; why"]
+    assert [each.text for each in fitting.remaining] == ["the doctor found: novelty: seen; why"]
     assert "novelty: seen" in fitting.not_checked

@@ -149,8 +149,8 @@ def test_events_name_what_they_are_about() -> None:
     ("found", "told"),
     [
         (vm(state=VMState.FAILED), "Pacemaker reports web1 as failed on alpha"),
-        (vm(state=VMState.UNKNOWN), "it is not known whether web1 runs on alpha"),
-        (vm(node=None, state=VMState.UNKNOWN), "it is not known where web1 runs"),
+        (vm(state=VMState.UNKNOWN), "it is not known whether web1 is running on alpha"),
+        (vm(node=None, state=VMState.UNKNOWN), "it is not known where web1 is running"),
     ],
 )
 def test_events_mark_assumed_and_unknown_states(found: VM, told: str) -> None:

@@ -76,7 +76,7 @@ async def test_without_the_scheduler_a_failure_beside_the_copy_counts_as_a_dange
     backend: SimulatedBackend, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def time_out(_: object) -> None:
-        raise TimedOut("the scheduler did not answer")
+        raise TimedOut("the scheduler did not respond")
 
     other = "web2"
     backend.world.guest(other).on_fail = "block"

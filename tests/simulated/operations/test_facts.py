@@ -79,7 +79,9 @@ async def test_a_guest_that_was_moved_by_hand_is_probed_before_it_is_managed(
     await confirm_and_run(await propose(context, begin, name))
     earlier = await propose(context, end, name)
     backend.run_by_hand("web1", "bravo")
-    with pytest.raises(Refused, match="web1 runs on bravo, but Pacemaker has it on alpha"):
+    with pytest.raises(
+        Refused, match="web1 is running on bravo, but Pacemaker reports it on alpha"
+    ):
         await confirm_and_run(earlier)
     assert "vmferry refresh web1" in (await propose(context, end, name)).refusal
     await confirm_and_run(await propose(context, ChangeKind.REFRESH, "web1"))
@@ -95,7 +97,7 @@ async def test_a_guest_that_was_started_by_hand_is_not_started_again(
     backend.run_by_hand("web1", "bravo")
     if not libvirt_runs:
         backend.world.stop_libvirt("bravo")
-    assert "web1 runs on bravo" in (await propose(context, ChangeKind.START, "web1")).refusal
+    assert "web1 is running on bravo" in (await propose(context, ChangeKind.START, "web1")).refusal
 
 
 async def test_a_guest_that_runs_twice_is_the_first_problem(backend, context):

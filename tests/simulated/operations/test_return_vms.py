@@ -78,7 +78,7 @@ async def test_no_vm_returns_to_a_node_that_came_back_with_too_little_memory(
     plan = await plan_rolling_reboot(backend, ["charlie"], pauses=[Pause.AFTER], restarted=[VM])
     await carry_out(rolling_reboot, backend, plan, journal)
     await fill(backend, "charlie")
-    why, guests = "(charlie has no memory left for it)", boots(backend)
+    why, guests = "(charlie does not have enough free memory for it)", boots(backend)
     rest = await propose_rest(Context(backend, journal))
     assert f"{VM} will not return to charlie {why}" in rest.briefing.warnings
     assert not rest.stakes.stopped

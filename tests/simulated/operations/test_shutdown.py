@@ -200,9 +200,9 @@ async def test_fence_device_targets_come_from_the_fencer(backend: SmallCluster) 
     backend.add_device("pdu", "fence_apc")
     listed = ProbeResult(0, "pdu\n1 fence device found\n")
     backend.answers = {"fencers of alpha": listed, "fencers of bravo": listed}
-    assert await verdict(backend) == "can lose any node"
+    assert await verdict(backend) == "can survive the failure of any one node"
     backend.answers["fencers of alpha"] = ProbeResult(0, "0 fence devices found\n")
-    assert (await verdict(backend)).startswith("cannot lose alpha")
+    assert (await verdict(backend)).startswith("cannot afford to lose alpha")
 
 
 async def test_a_fence_test_needs_a_level_that_cuts_the_power(backend: SmallCluster) -> None:
@@ -212,7 +212,7 @@ async def test_a_fence_test_needs_a_level_that_cuts_the_power(backend: SmallClus
     backend.levels = ["kdump", "ipmilan", "scsi"]
     await plan_fence_test(backend, "bravo")
     backend.levels = ["kdump", "scsi", "ipmilan"]
-    with pytest.raises(Refused, match="fence_scsi cuts no power"):
+    with pytest.raises(Refused, match="fence_scsi does not cut the power"):
         await plan_fence_test(backend, "bravo")
 
 
@@ -315,7 +315,9 @@ async def test_quorum_only_node_is_no_obstacle(journal: Journal) -> None:
     async with living(SmallCluster(3)) as backend:
         await backend.stand_by("charlie")
         plan = await plan_rolling_reboot(backend, ["alpha", "bravo"])
-        assert any("charlie is in standby, but its vote" in each.text for each in plan.problems)
+        assert any(
+            "charlie is in standby, but it must stay up" in each.text for each in plan.problems
+        )
         await carry_out(rolling_reboot, backend, plan, journal)
         assert [host.boots for host in backend.world.state.hosts.values()] == [2, 2, 1]
 
@@ -378,7 +380,7 @@ async def test_no_standby_stops_the_only_disk(backend: SmallCluster, journal: Jo
     report = await examine(backend)
     managed = tuple(replace(each, is_managed=True) for each in report.replicas)
     context = Context(backend, journal, report=replace(report, replicas=managed))
-    assert "has no good disk" in (await propose_evacuation(context, "bravo")).refusal
+    assert "has no usable disk" in (await propose_evacuation(context, "bravo")).refusal
 
 
 async def test_the_power_of_the_only_disk_is_not_cut(backend: SmallCluster) -> None:
@@ -390,10 +392,13 @@ async def test_the_power_of_the_only_disk_is_not_cut(backend: SmallCluster) -> N
 
 async def test_a_replica_that_does_not_answer_is_not_taken_for_good(backend: SmallCluster) -> None:
     with_one_disk(backend, next(backend.world.state.on("alpha")).id, "alpha", "UpToDate")
-    assert summary(await audit(backend, report=await examine(backend)), 0) == "can lose any node"
+    assert (
+        summary(await audit(backend, report=await examine(backend)), 0)
+        == "can survive the failure of any one node"
+    )
     backend.world.state.hosts["bravo"].tells["storage drbd proc"] = "?"
     report = await examine(backend)
-    assert "DRBD on bravo has not said" in summary(await audit(backend, report=report), 0)
+    assert "DRBD on bravo has not reported" in summary(await audit(backend, report=report), 0)
     assert (await judge_shutdowns(backend, ["alpha"], report))["alpha"].waits
 
 
@@ -418,4 +423,4 @@ async def test_plan_names_what_will_not_start_after_the_boot(backend: SmallClust
 async def test_a_late_answer_is_waited_for(backend: SmallCluster, probe: str) -> None:
     backend.answers[probe] = ProbeResult()
     [wait] = (await judge_shutdowns(backend, ["bravo"]))["bravo"].waits
-    assert wait.endswith(f"has not answered in time about: {probe}")
+    assert wait.endswith(f"did not respond in time to these checks: {probe}")

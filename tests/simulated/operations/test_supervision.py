@@ -103,7 +103,9 @@ async def test_a_move_sends_what_was_shown_and_its_result_gives_the_next_plan_a_
     await scene.check(TARGET)
     sent = written_as_planned(scene.backend)
     assert sent == [*map(str, scene.proposal.work.commands)]
-    assert re.match(r"web1 is on bravo: \d+ s, [\d.]+ [MG]iB, paused \d+ ms", arrival.text)
+    assert re.match(
+        r"web1 is now running on bravo: \d+ s, [\d.]+ [MG]iB sent, \d+ ms downtime", arrival.text
+    )
     assert (
         shown.forecasts[0].expected_s is None
         and "to copy" in scene.proposal.migrations.outlook.notes[0]

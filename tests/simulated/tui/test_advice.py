@@ -99,7 +99,7 @@ async def test_a_confirmed_failure_that_does_not_come_is_a_live_migration(
         await operator.press("enter")
         await operator.until(lambda: bool(operator.controller.runner.under_way), "under way")
         await operator.until(lambda: arrived(operator, "web1", "bravo"), "arrived")
-        await operator.until_sees("web1 is on bravo: ")
+        await operator.until_sees("web1 is now running on bravo: ")
         assert boots(operator) == before
 
 

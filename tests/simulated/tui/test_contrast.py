@@ -70,7 +70,7 @@ async def let_all_go_wrong(operator: Operator, backend: SimulatedBackend) -> Non
     guest = world.guest("gitlab")
     guest.dirty_rate_bytes_per_s, guest.working_set_bytes = 1.5 * 2**30, 12 * 2**30
     world.execute(("crm_resource", "--move", "--resource", guest.id, "--node", "alpha"))
-    await operator.until_sees("does not converge")
+    await operator.until_sees("not converging")
     world.kill("charlie")
     await operator.until_sees("unclean")
 

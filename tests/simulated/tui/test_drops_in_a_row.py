@@ -266,4 +266,4 @@ async def test_a_node_that_a_colleague_empties_is_not_green(table, backend, jour
     await colleague.ui.close()
     assert verdicts["bravo"].kind is VerdictKind.LIVE
     assert verdicts["charlie"].kind is VerdictKind.SIDE_EFFECTS
-    assert "is emptying charlie" in verdicts["charlie"].reasons[-1]
+    assert "is evacuating charlie" in verdicts["charlie"].reasons[-1]

@@ -10,7 +10,7 @@ async def test_on_the_board_a_move_is_one_event_and_a_failure_has_its_error(back
         await operator.open("timeline")
         table = operator.main.query_one(Timeline)
         backend.world.execute(constraint_commands.move("web1", "bravo").argv)
-        await operator.until_sees("web1 is on bravo after a migration of")
+        await operator.until_sees("web1 is now running on bravo; the migration took")
         assert not any("web1 is migrating" in line for line in operator.lines()[:-4])
         assert "web1 is migrating" in table.whole(table.selected_event).plain
         backend.world.guest("web1").fails_next = "migrate_to"

@@ -251,7 +251,9 @@ async def test_why_begins_with_the_state_and_the_outage_that_a_caller_means(
         assert "web1 went down with bravo and stayed down for 4 min" in said
         assert "because it was banned from alpha, charlie and delta (by carl" in said
         assert said.count("c remove its ") == 1
-        assert said.index("web1 runs on bravo") < said.index("by carl") < said.index("Placement")
+        assert (
+            said.index("web1 is running on bravo") < said.index("by carl") < said.index("Placement")
+        )
         await operator.press("c")
         await operator.until_sees("d Details")
 

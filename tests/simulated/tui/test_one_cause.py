@@ -22,13 +22,13 @@ LEADS = {
     "arrival-fails": "web1 is blocked",
     "failed": "web1 is blocked",
     "fencing-fails": "fencing of delta FAILED",
-    "libvirt-down": "libvirt on delta does not answer",
+    "libvirt-down": "libvirt on delta is not responding",
     "night": "web1 can run only on bravo",
-    "no-probes": "REBOOT of web1",
+    "no-probes": "web1 will be REBOOTED",
     "node-loss": "delta is offline",
     "quorum-loss": "no quorum",
     "stop-fails": "alpha is offline",
-    "stubborn": "REBOOT of web1",
+    "stubborn": "web1 will be REBOOTED",
     "unfit": "node names on alpha",
 }
 
@@ -119,7 +119,7 @@ def test_slow_logs_are_awaited_as_long_as_the_operator_allows(
 async def test_why_leads_with_a_pacemaker_that_has_fallen_silent(journal):
     backend = SimulatedBackend(3, 4, 1, 0, "pacemaker-silent")
     async with at_the_app(backend, journal) as operator:
-        await operator.until_sees("Pacemaker does not answer on any node", step_s=1)
+        await operator.until_sees("Pacemaker is not responding on any node", step_s=1)
         await operator.press("w")
         await operator.until_sees("systemctl status pacemaker corosync", step_s=0)
 

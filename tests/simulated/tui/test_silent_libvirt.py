@@ -23,7 +23,7 @@ async def test_what_the_doctor_saw_meanwhile_is_no_second_problem_and_ends_with_
         await operator.until(lambda: monitor.assessment.mobilities, "examined")
         assert [each.node for each in monitor.assessment.health.urgent] == ["charlie"]
         backend.world.start_libvirt("charlie")
-        await operator.until_sees("answers again")
+        await operator.until_sees("is responding again")
         assert not monitor.assessment.health.urgent
         vm = backend.cluster.vm("build-7")
         assert monitor.assessment.mobility_of(vm).kind != "reboot"

@@ -37,7 +37,7 @@ async def told_of(copy: Migration) -> str:
 async def test_a_copy_that_never_ends_does_not_arrive_either() -> None:
     told = await told_of(replace(COPY, stalled=True, eta_s=77.0))
     assert "stalled" in told
-    assert "web01's migration does not converge" in told
+    assert "web01's migration is not converging" in told
     assert "stalled, REBOOT in 1:40" in told
     assert "time         –" in told and "timeout in   1:40" in told
     assert "1:17" not in told
@@ -46,7 +46,7 @@ async def test_a_copy_that_never_ends_does_not_arrive_either() -> None:
 async def test_a_copy_that_comes_late_is_told_with_one_number() -> None:
     told = await told_of(replace(COPY, eta_s=150.0))
     assert "late" in told
-    assert "web01 is likely to miss the timeout" in told
+    assert "web01 is likely to hit the migrate_to timeout" in told
     assert "late, REBOOT in 1:40" in told
     assert "time         about 2:30 left" in told
 

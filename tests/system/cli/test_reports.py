@@ -87,7 +87,7 @@ def test_each_kind_of_file_opens(files, name):
     [
         ("since -1h", 0, "vm1"),
         ("why vm1 --at -1m", 0, "vm1"),
-        ("why vm1", 0, "vm1 runs on bravo"),
+        ("why vm1", 0, "vm1 is running on bravo"),
         ("resources", 0, "running"),
         ("status --moves", 0, "not checked"),
         ("preview vm1 charlie", 0, "NOT CHECKED"),
@@ -118,7 +118,7 @@ def test_what_the_tools_would_get_wrong_is_unknown(files, name, nodes, reason):
     assert {vm["state"] for vm in document["vms"]} == {"unknown"}
     assert [problem["text"] for problem in document["problems"]] == ["fencing is off"]
     assert reason in document["report"]["warnings"][0]
-    assert "not known whether vm1 runs" in run(files, "why", "vm1", name).stdout
+    assert "not known whether vm1 is running" in run(files, "why", "vm1", name).stdout
     assert run(files, "audit", name).returncode == 4
     assert run(files, "evacuate", "alpha", "--dry-run", name).returncode == 4
 

@@ -79,7 +79,7 @@ async def test_guest_is_not_called_well_while_its_file_hangs(site, backend):
         await wait_for_loads(backend)
         cluster = await backend.settled(within_s=0.1)
     (problem,) = list_problems(cluster)
-    assert problem.startswith(f"not known whether {VM} runs")
+    assert problem.startswith(f"cannot tell whether {VM} is running")
     assert not cluster.node("ring2").unmanaged_domains
 
 
@@ -92,7 +92,7 @@ async def test_file_that_the_queried_node_has_not_mounted_is_read_on_another(sit
 async def test_missing_file_is_read_again_once_its_vm_has_started_somewhere(site, backend):
     async with backend:
         await wait_for_loads(backend)
-        assert "not known" in list_problems(await backend.with_domains())[0]
+        assert "cannot tell" in list_problems(await backend.with_domains())[0]
         (site.home / "mounted-on-ring1").touch()
         run_on(site, "ring1", updates=2)
         await backend.refresh()

@@ -92,7 +92,7 @@ def test_a_move_elsewhere_leaves_it_and_names_the_preference() -> None:
     steps, warnings, commands = planned(web1(prefer("alpha"), ban("charlie")))
     assert commands[-1] == "crm_resource --clear --resource web1 --node bravo"
     assert "cli-prefer-web1 seems to be intentional" in warnings[0]
-    assert "--keep" in warnings[0] and "no longer prefers alpha" in warnings[0]
+    assert "--keep" in warnings[0] and "no longer prefer alpha" in warnings[0]
     assert warnings[1].startswith("cli-ban-web1-on-charlie remains")
     assert not any("cli-ban" in step for step in steps)
 
@@ -100,7 +100,7 @@ def test_a_move_elsewhere_leaves_it_and_names_the_preference() -> None:
 def test_a_ban_that_a_move_drops_is_named_in_its_first_step() -> None:
     steps, warnings, _ = planned(web1(ban("bravo"), history=()))
     assert steps[0].startswith("remove cli-ban-web1-on-bravo")
-    assert "cli-ban-web1-on-bravo is removed" in warnings[0]
+    assert "cli-ban-web1-on-bravo will be removed" in warnings[0]
 
 
 def test_what_is_to_be_kept_names_the_target_from_now_on() -> None:

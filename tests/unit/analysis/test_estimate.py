@@ -92,7 +92,9 @@ def test_only_an_unlimited_copy_over_the_same_route_measures_the_link(limit, rou
 def test_pacemakers_history_of_another_vm_gives_a_figure():
     estimate = forecast(large_vm(), IDLE, others=[migrated()])
     assert estimate.expected_s == pytest.approx(256, rel=0.01)
-    assert estimate_text(estimate) == "db takes about 4 min, downtime up to about 500 ms"
+    assert (
+        estimate_text(estimate) == "db will take about 4 min, with up to about 500 ms of downtime"
+    )
 
 
 @pytest.mark.parametrize("limit", [None, GiB // 10])
@@ -126,7 +128,7 @@ RESTART = Operation("alpha", "start", 9, 0, 0, 2000.0)
 def test_what_does_not_show_the_speed_is_no_basis(other):
     estimate = forecast(large_vm(), IDLE, others=[other])
     assert (estimate.expected_s, estimate.pause_ms, estimate.finishes) == (None, None, None)
-    assert estimate_text(estimate) == "db has up to 256 GiB to copy"
+    assert estimate_text(estimate) == "db has up to 256 GiB of memory to copy"
 
 
 def test_a_migration_that_may_have_been_throttled_is_no_basis():
@@ -209,14 +211,14 @@ def test_a_figure_is_rounded():
     [
         ("--copy-storage-all", "copies its disks"),
         ("--timeout 5", "may suspend it"),
-        ("--timeout=5 --postcopy --timeout-postcopy", "before its memory is there"),
+        ("--timeout=5 --postcopy --timeout-postcopy", "before all its memory has arrived"),
         ("--timeout 9000", None),
     ],
 )
 def test_some_options_of_virsh_rule_out_a_figure(options, reason):
     estimate = forecast(large_vm(options), IDLE, [COUNTED])
     assert (estimate.expected_s is None) is (estimate.pause_ms is None) is (reason is not None)
-    assert (reason or "db takes") in estimate_text(estimate)
+    assert (reason or "db will take") in estimate_text(estimate)
 
 
 @pytest.mark.parametrize(

@@ -35,7 +35,7 @@ def refused(cluster: Cluster, node: str, name: str = "web1") -> str | None:
 
 def test_a_guest_node_is_no_host_and_a_remote_node_is_one() -> None:
     cluster = shown_cluster(vm("web1"))
-    assert "inside is a guest node, a virtual machine itself" in (refused(cluster, "inside") or "")
+    assert "inside is a guest node (itself a virtual machine)" in (refused(cluster, "inside") or "")
     assert refused(cluster, "far") is None
     assert [node.name for node in cluster.nodes if node.can_host] == [
         "alpha", "bravo", "charlie", "far",
@@ -62,14 +62,14 @@ MOVES = Action(ActionKind.MIGRATE, "web1", "alpha", "bravo")
 def test_who_is_led_into_a_guest_along_with_a_move_counts_as_rebooted() -> None:
     verdict = assess_move(PICTURE, ("web1",), "bravo", Prediction((MOVES, ASTRAY), ()))
     assert (verdict.kind, verdict.reboots) == (VerdictKind.SIDE_EFFECTS, ("web2",))
-    assert any("web2 from alpha to inside" in r and "fails" in r for r in verdict.reasons)
+    assert any("web2 from alpha to inside" in r and "would fail" in r for r in verdict.reasons)
 
 
 def test_whom_only_the_end_of_a_move_would_lead_astray_stays_where_it_is() -> None:
     back = Action(ActionKind.MIGRATE, "web1", "bravo", "inside")
     verdict = assess_move(PICTURE, ("web1",), "bravo", Prediction((MOVES,), (back,)))
     assert (verdict.kind, verdict.reboots) == (VerdictKind.SIDE_EFFECTS, ())
-    assert "the constraint of the move stays" in verdict.reasons[0]
+    assert "the move's constraint will stay" in verdict.reasons[0]
 
 
 def test_standby_move_to_guest_node_counts_as_reboot() -> None:

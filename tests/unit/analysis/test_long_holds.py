@@ -32,4 +32,4 @@ def test_only_a_hold_without_progress_is_a_warning(age_s, migrations, history, w
     vms = vm("web1"), replace(vm("web2"), maintenance=True), vm("db", "bravo", history=history)
     cluster = replace(make_cluster(*vms), records=(HOLD,), migrations=migrations, taken_at=age_s)
     urgent = judge_health(cluster, HealthInputs()).urgent
-    assert any("web2 is kept" in each.text for each in urgent) == warns
+    assert any("web2 is still in maintenance" in each.text for each in urgent) == warns

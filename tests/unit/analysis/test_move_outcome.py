@@ -254,7 +254,7 @@ def test_history_narrows_nodes_of_multi_active_vm(
 ) -> None:
     held = replace(vm("web1"), nodes=("alpha", "bravo"), history=history)
     assert places(held) == found, what
-    assert ("where it does not run" in in_words_where(held)) is (len(found) == 1), what
+    assert ("where it is not running" in in_words_where(held)) is (len(found) == 1), what
 
 
 def test_a_copy_that_goes_on_may_have_arrived() -> None:

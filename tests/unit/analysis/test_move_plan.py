@@ -47,8 +47,8 @@ def test_a_refused_plan_would_send_nothing() -> None:
 @pytest.mark.parametrize(
     ("limit_s", "words"),
     [
-        (15.0, "db1 has 15 s to shut down, then the power is cut"),
-        (0.0, "db1 has no time to shut down: the power is cut at once"),
+        (15.0, "db1 has 15 s to shut down before the power is cut"),
+        (0.0, "db1 has no time to shut down; the power is cut immediately"),
         (None, "it is not known how much time db1 has to shut down"),
     ],
 )
@@ -97,7 +97,7 @@ def test_a_copy_that_cannot_make_its_deadline_is_said_before() -> None:
         migration_speed_bytes_per_s=16 << 20,
         migrate_to_on_fail="block",
     )
-    told = "web1 needs 256 s at its migration speed, but the timeout of migrate_to is 120 s"
+    told = "web1 needs 256 s at its migration speed, but the migrate_to timeout is 120 s"
     assert told in plan(MIGRATES, cluster=make_cluster(slow)).warnings
 
 
@@ -105,7 +105,7 @@ def test_a_timeout_that_is_not_known_is_no_deadline() -> None:
     unknown = make_cluster(replace(vm("web1"), migrate_to_timeout_s=None))
     found = plan(MIGRATES, cluster=unknown)
     assert found.deadline_s is None
-    assert any("its timeout, which is not known" in warning for warning in found.warnings)
+    assert any("its timeout (which is unknown)" in warning for warning in found.warnings)
 
 
 def test_constraints_that_go_as_well_are_named() -> None:

@@ -112,10 +112,13 @@ def test_what_the_loss_of_quorum_means_is_up_to_its_policy(
 
 def test_nothing_is_moved_from_or_to_a_node_whose_libvirt_is_down() -> None:
     """The copy would fail, and Pacemaker would answer with a restart or have the node fenced."""
-    for node, words in (("alpha", "the migration of web1 would fail"), ("bravo", "no VM can be")):
+    for node, words in (
+        ("alpha", ": the migration of web1 would fail"),
+        ("bravo", ", so no VM can be"),
+    ):
         found = refusal(with_libvirt(HypervisorState.DOWN, node), ("web1",), "bravo")
         assert found is not None and found.kind is VerdictKind.REFUSED
-        assert f"libvirt is down on {node} (connection refused): {words}" in found.reasons[0]
+        assert f"libvirt is down on {node} (connection refused){words}" in found.reasons[0]
     assert refusal(with_libvirt(HypervisorState.DOWN, "charlie"), ("web1",), "bravo") is None
 
 
@@ -125,8 +128,7 @@ def test_a_libvirt_of_which_nothing_is_known_is_a_risk_and_no_refusal() -> None:
         assert refusal(cluster, ("web1",), "bravo") is None
         found = make_plan(cluster, verdict(MIGRATES, cluster=cluster))
         assert any(
-            f"libvirt on {node} is not known (connection refused)" in each
-            for each in found.warnings
+            f"libvirt on {node} is unknown (connection refused)" in each for each in found.warnings
         )
 
 

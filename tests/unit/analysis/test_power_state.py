@@ -50,22 +50,22 @@ def list_problems(cluster):
 @pytest.mark.parametrize(
     ("cluster", "named"),
     [
-        (replace(STOPPED, nodes=(WITH_WIKI,)), "wiki still runs on alpha"),
-        (replace(POWERED_OFF, nodes=(WITH_WIKI,)), "wiki still runs on alpha"),
-        (replace(STOPPED, vms=(replace(WEB, found_on=("alpha",)),)), "web1 still runs"),
+        (replace(STOPPED, nodes=(WITH_WIKI,)), "wiki is still running on alpha"),
+        (replace(POWERED_OFF, nodes=(WITH_WIKI,)), "wiki is still running on alpha"),
+        (replace(STOPPED, vms=(replace(WEB, found_on=("alpha",)),)), "web1 is still running"),
         (
             replace(STOPPED, vms=(replace(WEB, state=VMState.BLOCKED, node="alpha"),)),
-            "web1 still runs",
+            "web1 is still running",
         ),
         (
             replace(STOPPED, resources=(replace(FS, roles=(("alpha", "Started"),)),)),
-            "fs still runs",
+            "fs is still running",
         ),
-        (replace(STOPPED, shutdown=mark("until=nodes")), "Pacemaker still runs"),
+        (replace(STOPPED, shutdown=mark("until=nodes")), "Pacemaker is still running"),
         (replace(STOPPED, shutdown=mark("resumed=true")), "web1 and fs have not started"),
-        (replace(STOPPED, nodes=(SILENT,)), "not known what runs on alpha"),
-        (UNANSWERED, "not known what runs on alpha"),
-        (replace(UNANSWERED, shutdown=mark(nodes=["bravo"])), "not known what runs"),
+        (replace(STOPPED, nodes=(SILENT,)), "cannot tell what is running on alpha"),
+        (UNANSWERED, "cannot tell what is running on alpha"),
+        (replace(UNANSWERED, shutdown=mark(nodes=["bravo"])), "cannot tell what is running"),
         (replace(UNANSWERED, quorum=None, resources=(Resource("fs"),)), "whether the storage"),
     ],
 )

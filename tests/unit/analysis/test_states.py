@@ -26,7 +26,7 @@ def test_a_move_a_placement_and_an_audit_give_the_same_reason(state: NodeState) 
     assert refused is not None and refused.reasons[0] == f"bravo cannot take it: {why}"
 
     of_node = placement.of_node(cluster, bravo)
-    assert of_node.reasons[0] == f"{why}: nothing is started there"
+    assert of_node.reasons[0] == f"{why}, so nothing is started there"
     of_vm = placement.of_vm(cluster, cluster.vms[0], None)
     assert [place.reasons for place in of_vm.places] == [(why,)]
 

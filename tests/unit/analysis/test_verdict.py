@@ -61,7 +61,7 @@ def test_what_the_scheduler_would_do_makes_the_verdict(
 
 def test_a_reboot_says_that_allow_migrate_is_missing() -> None:
     (reason,) = verdict(action(ActionKind.MOVE, "db1"), vms=("db1",)).reasons
-    assert reason.endswith("db1 would be stopped and started again")
+    assert reason.endswith("db1 would be shut down and started again")
     assert "allow-migrate" in reason
 
 
@@ -72,7 +72,7 @@ def test_a_reboot_despite_allow_migrate_blames_what_it_depends_on() -> None:
 
 def test_a_guest_stopped_beside_is_named_as_that() -> None:
     reasons = verdict(MIGRATES, action(ActionKind.MOVE, "db1")).reasons
-    assert any("move db1" in reason and "guest is stopped" in reason for reason in reasons)
+    assert any("move db1" in reason and "stops its guest" in reason for reason in reasons)
 
 
 def test_a_vm_that_will_return_is_a_verdict_of_its_own_and_can_be_kept() -> None:
@@ -80,7 +80,9 @@ def test_a_vm_that_will_return_is_a_verdict_of_its_own_and_can_be_kept() -> None
     found = verdict(MIGRATES, cleared=(back,))
     assert (found.kind, found.title) == (RETURNS, "WILL RETURN to alpha")
     assert found.reasons[0].startswith("web1 will return to alpha")
-    assert any("keep the constraint" in warning for warning in make_plan(PICTURE, found).warnings)
+    assert any(
+        "keep the move's constraint" in warning for warning in make_plan(PICTURE, found).warnings
+    )
     document = plan_document(make_plan(PICTURE, found))
     assert (document["verdict"], document["returns_to"]) == ("LIVE WITH SIDE EFFECTS", "alpha")
     stays = plan_document(plan(MIGRATES))
@@ -107,7 +109,7 @@ def test_too_little_memory_is_said() -> None:
     large = replace(vm("web1"), memory_bytes=2 * GiB)
     found = verdict(MIGRATES, cluster=make_cluster(large, nodes=(NODES[0], small, NODES[2])))
     assert found.kind is VerdictKind.NO_ROOM
-    assert found.reasons == ("2.0 GiB needed, bravo has 1.0 GiB free",)
+    assert found.reasons == ("2.0 GiB needed, but bravo has only 1.0 GiB free",)
 
 
 def test_a_guest_on_huge_pages_needs_those_and_nothing_else() -> None:

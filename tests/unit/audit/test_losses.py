@@ -88,7 +88,9 @@ def test_memory_that_is_not_known_is_said_to_be() -> None:
     audit = with_memory(cluster, Audit((judge_loss(cluster, ALPHA, [MOVE]),)))
     assert audit.is_survived
     assert audit.doubts == ("whether the VMs would fit into the memory of bravo",)
-    assert summary(audit, NOON) == "can lose any node, if there is enough memory"
+    assert (
+        summary(audit, NOON) == "can survive the failure of any one node, if there is enough memory"
+    )
 
 
 def test_a_vm_that_is_restarted_elsewhere_takes_its_memory_along() -> None:
@@ -123,7 +125,7 @@ def test_a_fence_device_that_has_failed_is_not_relied_on() -> None:
     cluster = replace(make_cluster(vm("web1")), failures=(failure,))
     device = FenceDevice("ipmi", None, EVERYWHERE)
     why = why_unfenced(cluster, FenceSetup((device,)), ALPHA)
-    assert why == "ipmi, which has to fence alpha, has failed on bravo: no answer"
+    assert why == "ipmi, which is needed to fence alpha, has failed on bravo: no answer"
     assert why_unfenced(cluster, FenceSetup((device, replace(device, id="pdu"))), ALPHA) is None
     report = without_fencing(judge_loss(cluster, ALPHA, [MOVE]), why)
     assert fates(report) == {"web1": Fate.LOST}
@@ -142,7 +144,7 @@ def test_a_device_that_runs_again_is_relied_on_if_a_survivor_reaches_it() -> Non
         return why_unfenced(cluster, FenceSetup((IPMI,)), ALPHA)
 
     assert why("bravo") is None
-    assert why("bravo", "charlie") == "ipmi, which has to fence alpha, has failed on bravo"
+    assert why("bravo", "charlie") == "ipmi, which is needed to fence alpha, has failed on bravo"
 
 
 def test_a_node_that_is_down_fences_no_other() -> None:
@@ -177,17 +179,17 @@ def test_the_summary_names_the_nodes_that_may_not_fail_and_why() -> None:
     fine = LossReport(ALPHA)
     ban = Barrier("alpha", "…", "cli-ban-db1-on-alpha", "carl", NOON - 2 * DAY_S)
     bad = LossReport(Loss(("bravo",)), (lost("db1", ban),))
-    assert summary(Audit((fine, fine)), NOON) == "can lose any node"
+    assert summary(Audit((fine, fine)), NOON) == "can survive the failure of any one node"
     assert (
-        summary(Audit((fine, bad)), NOON)
-        == "cannot lose bravo: db1 would not come back (banned from alpha by carl, Tuesday)"
+        summary(Audit((fine, bad)), NOON) == "cannot afford to lose bravo: db1 would not come back "
+        "(banned from alpha by carl, Tuesday)"
     )
     more = replace(bad, vms=(*bad.vms, lost("db2")))
     said = summary(Audit((fine, more)), NOON)
-    assert said.startswith("cannot lose bravo: db1 and 1 more would not")
+    assert said.startswith("cannot afford to lose bravo: db1 and 1 more would not")
     split = LossReport(Loss(("alpha",), quorum=False), (lost("db1"),))
     said = summary(Audit((split, fine)), NOON)
-    assert said == "cannot lose alpha: without alpha the cluster would have no quorum"
+    assert said == "cannot afford to lose alpha: the cluster would have no quorum without alpha"
 
 
 def test_a_node_without_libvirt_is_named_though_every_vm_comes_back() -> None:
@@ -196,7 +198,7 @@ def test_a_node_without_libvirt_is_named_though_every_vm_comes_back() -> None:
     cluster = make_cluster(vm("web1"), nodes=(alpha, bravo, charlie))
     audit = Audit((judge_loss(cluster, ALPHA, [MOVE]),))
     assert audit.is_survived
-    said = "can lose any node, but VMs cannot start on bravo: libvirt is down"
+    said = "can survive the failure of any one node, but VMs cannot start on bravo: libvirt is down"
     assert summary(audit, NOON) == said
 
 

@@ -68,7 +68,7 @@ def test_a_preference_that_is_meant_is_lost_with_the_next_move_and_gets_a_name_o
     assert "no longer prefers alpha" in lost.why
     assert stays.state is State.NOT_USED and "cli-ban-web1-on-bravo" in stays.seen
     said = list(describe(context.cluster, kept, "charlie"))
-    assert "cli-prefer-web1" in said[0] and "is removed" in said[0], "the plan says the same"
+    assert "cli-prefer-web1" in said[0] and "will be removed" in said[0], "the plan says the same"
     assert said[1].startswith("cli-ban-web1-on-bravo remains")
 
 

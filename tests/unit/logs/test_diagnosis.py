@@ -77,7 +77,7 @@ def test_only_the_cause_is_quoted(preamble):
 def test_no_port_is_opened_for_a_local_socket():
     said = "Failed to connect socket to '/run/libvirt/libvirt-sock': No such file or directory"
     fix = fix_for(diagnose(MIGRATION, [line(f"web1_migrate_to_0@alpha output [ {said} ]")], []))
-    assert "libvirt on bravo runs" in fix and "port" not in fix
+    assert "libvirt on bravo is running" in fix and "port" not in fix
 
 
 def migrated(node="alpha", at=109, vm="web1"):
@@ -147,4 +147,4 @@ def test_the_banner_of_sshd_is_neither_quoted_nor_matched(in_one_line):
     unrelated = line("No space left", "bravo", Source.LIBVIRT, ())
     error = diagnose(MIGRATION, [*output, other, unrelated], [])
     assert error.message == f"Cannot recv data: {denied}"
-    assert "the user of the migration URI" in fix_for(error)
+    assert "the user in the migration URI" in fix_for(error)

@@ -86,7 +86,7 @@ async def require_refusal(context, event, reason):
     [
         ({"maintenance": True}, "maintenance mode"),
         ({"quorum": False}, "no quorum"),
-        ({"stale": SILENCE}, "does not answer"),
+        ({"stale": SILENCE}, "is not responding"),
     ],
 )
 async def test_cluster_that_cannot_stop_its_vms_is_left_alone(backend, context, facts, reason):
@@ -123,7 +123,7 @@ async def test_every_running_guest_needs_consent(backend, context):
 @pytest.mark.parametrize("probes", [(DOMAINS, PROCESSES), (DLM,), (sanlock.STATUS,)])
 async def test_storage_stays_if_a_node_answers_only_in_part(backend, context, probes):
     backend.answers = {("bravo", each.name): NO_ANSWER for each in probes}
-    with pytest.raises(WorkflowFailed, match="not known what runs on bravo"):
+    with pytest.raises(WorkflowFailed, match="cannot tell what is running on bravo"):
         await shut_down(context)
     assert has_storage(backend)
 
@@ -155,7 +155,7 @@ async def test_guest_of_a_vm_without_a_known_name_is_not_one_without_a_resource(
 
 async def test_storage_stays_under_a_guest_that_has_survived_its_stop(backend, context):
     backend.answers["bravo", DOMAINS.name] = ProbeResult(0, "web2\n")
-    with pytest.raises(WorkflowFailed, match="web2 still runs on bravo"):
+    with pytest.raises(WorkflowFailed, match="web2 is still running on bravo"):
         await shut_down(context)
     assert has_storage(backend)
 
@@ -165,7 +165,7 @@ async def test_storage_stays_under_a_lockspace(backend, context):
     backend.configure("resources", cibs.vm("fs", None, "", {"directory": "/vm"}, agent))
     backend.answers["bravo", sanlock.STATUS.name] = ProbeResult(0, "s space:2:/vm/leases:0\n")
     proposal = await propose(context)
-    assert "will end after the guests" in proposal.briefing.effects[0].text
+    assert "will end early, after stopping the guests" in proposal.briefing.effects[0].text
     with pytest.raises(WorkflowFailed, match="could reset bravo"):
         await confirm_and_run(proposal)
     assert has_storage(backend)
@@ -203,7 +203,7 @@ async def test_pacemaker_stays_while_storage_is_active(backend, context):
         lambda now: with_resources(now, service("nfs", "bravo", managed=False, orphan=True))
     )
     proposal = await propose(context)
-    assert "will end part-way through the storage" in proposal.briefing.effects[0].text
+    assert "will end early, while stopping the storage" in proposal.briefing.effects[0].text
     assert not any("nfs" in each.text for each in proposal.briefing.effects[1:])
     with pytest.raises(WorkflowFailed, match="nfs cannot be stopped"):
         await confirm_and_run(proposal)
@@ -267,7 +267,7 @@ async def test_command_that_is_lost_is_repeated(backend, context, command):
 async def test_node_that_stays_up_is_named(backend, context):
     still_up = Facts("bravo", {BOOT_ID.name: ProbeResult(0, "1")})
     backend.before_sending("poweroff", lambda: backend.failures.update(bravo=still_up))
-    with pytest.raises(WorkflowFailed, match="bravo still answers"):
+    with pytest.raises(WorkflowFailed, match="bravo is still responding"):
         await shut_down(context)
 
 
@@ -301,7 +301,7 @@ async def test_silence_of_all_nodes_is_not_taken_for_a_finished_shutdown(backend
     await shut_down(context, Depth.PACEMAKER)
     for node in backend.world.state.hosts:
         backend.cut_off(node)
-    with pytest.raises(WorkflowFailed, match="no node answers"):
+    with pytest.raises(WorkflowFailed, match="no node is responding"):
         await shut_down(context)
 
 
@@ -312,12 +312,12 @@ async def test_last_line_names_only_a_fencing_during_the_shutdown(backend, conte
     new = Fencing("bravo", "reboot", "success"), Fencing("charlie", "reboot", "failed")
     backend.before_sending(STOP_VMS, lambda: events.extend(new))
     result = (await shut_down(context, Depth.GUESTS))[-1].text
-    assert result.startswith("all guests have stopped; bravo was fenced meanwhile.")
+    assert result.startswith("all guests have stopped; bravo was fenced during the shutdown.")
 
 
 async def test_last_line_names_a_guest_that_was_destroyed_before_its_time_was_up(backend, context):
     backend.answers["bravo", "destroyed domains"] = ProbeResult(0, "web2\n")
-    assert "the power of web2 was cut" in (await shut_down(context, Depth.GUESTS))[-1].text
+    assert "web2 had to be forced off" in (await shut_down(context, Depth.GUESTS))[-1].text
 
 
 def run_update(backend, node):

@@ -220,7 +220,7 @@ async def test_clear_after_a_kill_removes_only_what_that_has_left(
 async def test_a_move_names_and_removes_only_what_is_in_its_way(backend, journal, site):
     proposal = await propose_move(Context(backend, journal), ["web1"], "bravo")
     [warning] = [each for each in proposal.briefing.warnings if "cli-" in each]
-    assert "cli-prefer-web1 is removed" in warning
+    assert "cli-prefer-web1 will be removed" in warning
     await confirm_and_run(proposal)
     assert (list_constraints(backend), place(backend, "web1")) == (site - {home("web1")}, "bravo")
 

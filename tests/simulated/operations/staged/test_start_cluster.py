@@ -74,7 +74,7 @@ async def test_vm_does_not_start_where_libvirt_is_down(backend, context):
 
 async def test_vm_does_not_start_on_storage_that_hangs(backend, context):
     backend.answers["alpha", "missing files"] = NO_ANSWER
-    with pytest.raises(WorkflowFailed, match="alpha or its storage does not answer"):
+    with pytest.raises(WorkflowFailed, match="alpha or its storage is not responding"):
         await start(context)
     assert list_down(backend) == {"web1"}
 
@@ -195,8 +195,8 @@ async def test_only_abandoned_settings_of_stopped_vms_are_reverted(backend, owne
 async def test_marks_of_a_later_release_start_nothing(backend, context):
     proposal = await propose(context)
     backend.show(lambda now: replace(now, shutdown=replace(now.shutdown, unreadable=("fs",))))
-    assert "later release" in (await propose(context)).refusal
-    with pytest.raises(WorkflowFailed, match="later release"):
+    assert "newer version" in (await propose(context)).refusal
+    with pytest.raises(WorkflowFailed, match="newer version"):
         await confirm_and_run(proposal)
     assert len(list_down(backend)) == 3
 
