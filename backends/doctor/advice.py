@@ -240,7 +240,7 @@ def _on_fail_text(vm: VM, action: Action, bad: tuple[Finding, ...]) -> str:
         case "fence":
             return f"{node} would then be fenced, with all its guests"
         case "standby":
-            return f"{node} would then be emptied, and {name} started elsewhere"
+            return f"{node} would then be evacuated, and {name} started elsewhere"
         case "stop":
             return f"Pacemaker would then stop {name}"
         case _:

@@ -227,9 +227,9 @@ async def _missing(predicting: asyncio.Task[None], limit_s: float) -> str:
         async with asyncio.timeout(limit_s):
             await predicting
     except TimeoutError:
-        return f"the scheduler did not answer within {limit_s:g} s of the node checks"
+        return f"the scheduler did not respond within {limit_s:g} s of the node checks"
     except VmferryError as error:
-        return with_reason("the scheduler did not answer", error.what)
+        return with_reason("the scheduler did not respond", error.what)
     return ""
 
 

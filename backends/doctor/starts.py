@@ -38,7 +38,7 @@ def _why_stale(context: CheckContext, node: str) -> Iterator[str]:
     views, target = drbd.views(context, node), context.cluster.node(node)
     is_late = not all(context.output(node, p.name).answered for p in (drbd.STATUS, drbd.PROC))
     if context.facts[node].timed_out or (context.answered(node) and is_late):
-        yield "DRBD did not answer in time"
+        yield "DRBD did not respond in time"
     elif drbd.is_loaded(context, node) and not views and not (target and target.standby):
         yield "DRBD is loaded, but the state of no device could be read"
     others = [each for each in context.cluster.nodes if each.name != node]

@@ -68,7 +68,7 @@ def first_step(findings: Iterable[Finding]) -> str | None:
         return None
     first = groups[0][0]
     where = f" ({place(first)})" if place(first) else ""
-    count = f", of {len(groups)} errors" if len(groups) > 1 else ""
+    count = f" (of {len(groups)} errors)" if len(groups) > 1 else ""
     return with_label(f"fix first{count}", first.seen + where)
 
 

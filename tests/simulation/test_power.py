@@ -160,9 +160,9 @@ async def test_status_and_check_name_the_start_and_clear_keeps_the_marks(site):
 async def test_guest_without_a_resource_is_named_and_keeps_its_storage(site):
     start_by_hand(site.state, "scratch", "bravo")
     plan = await site.vmferry("shutdown-cluster --dry-run")
-    assert "scratch runs on bravo without a resource" in plan.output["stdout"]
+    assert "scratch is running on bravo without a Pacemaker resource" in plan.output["stdout"]
     ended = await site.vmferry("shutdown-cluster --until nodes --yes", 1)
-    assert "scratch runs on bravo without a resource" in ended.last_line
+    assert "scratch is running on bravo without a Pacemaker resource" in ended.last_line
     assert (site.places(), site.has_storage()) == ({}, True)
 
 
@@ -202,7 +202,7 @@ async def test_start_does_without_a_node_only_on_request(site):
     assert "waiting for charlie" in ended.last_line
     assert not any(host.online for host in site.state.hosts.values())
     said = (await site.vmferry("start-cluster --without charlie --yes --verbose")).output["stderr"]
-    reasons = said.count("charlie is not waited for, so Pacemaker will choose the node")
+    reasons = said.count("charlie is excluded by --without, so Pacemaker will choose the node")
     assert reasons == [*before.values()].count("charlie") > 0
     assert "without any TPM or UEFI variables that only charlie has" in " ".join(said.split())
     assert "waiting for Pacemaker on alpha and bravo" in said

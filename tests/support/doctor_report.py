@@ -7,7 +7,7 @@ from backends.doctor.examine import examine
 from backends.model.findings import Report, State
 
 _TIMES = 4
-_LATE = ("no answer in time", "did not answer within", "not asked, since")
+_LATE = ("no answer in time", "did not respond within", "not asked, since")
 
 
 async def examined(backend: Backend) -> Report:

@@ -295,7 +295,7 @@ class Watcher:
             async with asyncio.timeout(limit_s):
                 text = await client.read_node()
         except TimeoutError:
-            what = f"virt-admin gave no answer within {limit_s:.3g} s"
+            what = f"virt-admin did not respond within {limit_s:.3g} s"
             raise TimedOut(what, where=self._node) from None
         self._take_node(text)
         return client
@@ -393,12 +393,12 @@ class Watcher:
         """Report libvirt as slow, and later as hung. Blame it only if the node itself answers."""
         hung_at = time.monotonic() + LIBVIRT_HUNG_AFTER_S * self._host.pace.factor
         while not await self._is_node_answering():
-            self._fail(Unreachable("the node does not answer", where=self._node))
+            self._fail(Unreachable("the node is not responding", where=self._node))
             await asyncio.sleep(LATE_AFTER_S)
-        self._fail(TimedOut("it is slow to answer", where=self._node), is_late=True)
+        self._fail(TimedOut("it is slow to respond", where=self._node), is_late=True)
         await asyncio.sleep(max(LATE_AFTER_S, hung_at - time.monotonic()))
         fix = "check whether a guest's storage is hung, or a start waits for a lease"
-        what = "the node answers, but a call to its libvirt does not return"
+        what = "the node is responding, but a call to libvirt is hanging"
         self._fail(LibvirtDown(what, where=self._node, fix=fix), is_late=True)
 
     async def _is_node_answering(self) -> bool:

@@ -356,5 +356,5 @@ async def _ask_scheduler(host: Host, argv: Sequence[str], stdin: bytes) -> Comma
     try:
         return await host.run(argv, stdin=stdin, timeout_s=limit_s)
     except TimedOut as error:
-        what = f"crm_simulate gave no answer within {limit_s:g} s"
+        what = f"crm_simulate did not respond within {limit_s:g} s"
         raise TimedOut(what, where=error.where, fix=error.fix) from error

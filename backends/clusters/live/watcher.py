@@ -109,7 +109,7 @@ class PacemakerWatcher:
     def host(self) -> Host:
         """Return the queried node. Raises `ClusterStopped` while there is none."""
         if self._host is None:
-            raise ClusterStopped("no node answers for the cluster", fix="wait, or check the nodes")
+            raise ClusterStopped("no cluster node is responding", fix="wait, or check the nodes")
         return self._host
 
     @property

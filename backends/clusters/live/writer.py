@@ -93,7 +93,7 @@ class LiveWriter(Writer):
         marked = answer.stdout if answer.exit_status == 0 else b""
         forbidden = await run_in_thread(acls.forbidden, marked, commands)
         if forbidden is None or answer.exit_status != 0:
-            return "not known whether Pacemaker's ACLs allow this: cibadmin does not show them"
+            return "cannot tell whether Pacemaker's ACLs allow this: cibadmin does not show them"
         for command, what in forbidden:
             raise NotPermitted(
                 f"Pacemaker's ACLs do not allow this login to change the {what}, which "

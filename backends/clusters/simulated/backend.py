@@ -257,7 +257,7 @@ class SimulatedBackend(Backend):
         queried_node = next((host.name for host in state.hosts.values() if host.online), None)
         if queried_node is None or state.pacemaker_stale is not None:
             raise Unreachable(
-                "Pacemaker does not answer on any node", fix="wait until one of them is back"
+                "Pacemaker is not responding on any node", fix="wait until one of them is back"
             )
         return queried_node
 

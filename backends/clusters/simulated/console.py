@@ -30,7 +30,7 @@ class SimulatedConsole(Console):
     async def __aenter__(self) -> Self:
         host = self._world.state.hosts.get(self._node)
         if host is None or not host.alive:
-            raise Unreachable("the node does not answer", where=self._node)
+            raise Unreachable("the node is not responding", where=self._node)
         if host.libvirt_down is not None:
             raise Unreachable(host.libvirt_down, where=self._node)
         if not self._exists:

@@ -393,13 +393,16 @@ _NAMES = (
 _SCENARIOS: Mapping[str, _Scenario] = {
     "busy": _Scenario("now and then somebody moves a VM", _busy, before=_moved_earlier),
     "calm": _Scenario("nothing happens by itself", _calm),
-    "stubborn": _Scenario("a copy never converges and times out", _stubborn),
+    "stubborn": _Scenario("a migration never converges and times out", _stubborn),
     "hot": _Scenario("web1 writes faster than the link carries: move it", _hot),
     "failed": _Scenario("a failed, blocked migration and constraints left behind", _failed),
-    "arrival-fails": _Scenario("migrations fail on the target, after the copy", _arrival_fails),
+    "arrival-fails": _Scenario(
+        "migrations fail on the target, after the memory copy", _arrival_fails
+    ),
     "stop-fails": _Scenario("after a migration, the source node is fenced", _stop_fails),
     "no-probes": _Scenario(
-        "enable-startup-probes=false: a copy that never converges cannot be aborted", _no_probes
+        "enable-startup-probes=false: a migration that never converges cannot be aborted",
+        _no_probes,
     ),
     "node-loss": _Scenario("a node dies, is fenced, and comes back", _node_loss),
     "quorum-loss": _Scenario("half of the nodes die, and the others stop their VMs", _quorum_loss),
@@ -409,13 +412,13 @@ _SCENARIOS: Mapping[str, _Scenario] = {
     "reboot-fails": _Scenario(
         "a node that is rebooted does not come back: try a rolling reboot", _reboot_fails
     ),
-    "libvirt-down": _Scenario("libvirt on one node stops answering for a while", _libvirt_down),
-    "pacemaker-silent": _Scenario("Pacemaker does not answer on any node for a while", _silence),
+    "libvirt-down": _Scenario("libvirt on one node stops responding for a while", _libvirt_down),
+    "pacemaker-silent": _Scenario("Pacemaker stops responding on all nodes for a while", _silence),
     "evacuation": _Scenario("somebody puts a node into standby", _evacuation),
     "by-hand": _Scenario("wiki waits for adopt, and legacy-erp for fix", _by_hand),
     "unfit": _Scenario("migration problems for the doctor to find", _unfit),
     "night": _Scenario(
-        "a night with a standby, a copy that timed out, a forgotten ban and a lost node: "
+        "a night with a standby, a migration that timed out, a forgotten ban and a lost node: "
         "History shows it",
         _calm,
         before=night,

@@ -337,7 +337,7 @@ def no_connection(way: Route, error: Exception) -> Unreachable:
     elif isinstance(error, ConnectionRefusedError):
         what, fix = f"{where} refuses connections", "check that sshd is running there"
     elif isinstance(error, TimeoutError):
-        what = f"{where} does not answer within {way.connect_timeout_s:g} s"
+        what = f"{where} did not respond within {way.connect_timeout_s:g} s"
     else:
         reason = getattr(error, "strerror", None) or str(error)
         what = f"{where} cannot be reached ({cite(reason)})"

@@ -51,7 +51,7 @@ class LocalHost(Host):
             reader, writer = await asyncio.open_unix_connection(remote_socket)
         except OSError as error:
             raise Unreachable(
-                f"nothing answers on {remote_socket} ({cite(error.strerror or str(error))})",
+                f"nothing is responding on {remote_socket} ({cite(error.strerror or str(error))})",
                 where=self.name,
                 fix="check that its service is running and that you may use it",
             ) from None

@@ -276,7 +276,7 @@ class SshHost(Host):
         except (asyncssh.Error, OSError) as error:
             reason = error.reason if isinstance(error, asyncssh.Error) else str(error)
             raise Unreachable(
-                f"nothing answers on {remote_socket} ({cite(reason) or 'it took too long'})",
+                f"nothing is responding on {remote_socket} ({cite(reason) or 'it took too long'})",
                 where=self.name,
                 fix="check that its service is running, that the login may use it, and"
                 " whether sshd allows it (AllowStreamLocalForwarding)",

@@ -37,7 +37,7 @@ class IdleTimeout:
 
     def exhausted(self) -> str:
         took_s = asyncio.get_running_loop().time() - self._began
-        what = "did not end" if self._something_came else "gave no answer"
+        what = "did not finish" if self._something_came else "did not respond"
         return f"{what} within {took_s:.3g} s"
 
 

@@ -184,7 +184,7 @@ def test_a_guest_on_a_local_disk_is_kept_on_its_node(site: Lab, operator: Operat
     path = "/etc/libvirt/vms/wiki.xml"
     with one_boot(site):
         said = operator.run("adopt", "wiki", "--definition", path, "--yes").expect(DONE).said
-        assert "it can run only on charlie" in said and LOCAL_DISK in said
+        assert "the VM can run only on charlie" in said and LOCAL_DISK in said
         assert all("<name>wiki</name>" in site.run(node, "cat", path) for node in site.nodes)
         operator.run("migrate", "wiki", "bravo", "--yes", "--allow-reboot").expect(REFUSED)
         operator.run("undo", "--yes").expect(DONE)
@@ -233,7 +233,7 @@ def test_a_colleague_finishes_the_release_of_a_vm_with_dependents(
     with one_boot(site):
         with operator.running("release", "wiki", "--yes") as running:
             running.until(lambda: "clear the operation history" in running.said, "the first write")
-            assert "no longer will: app1, web1, web2" in running.interrupt().said
+            assert "depend on wiki: app1, web1, web2" in running.interrupt().said
         colleague.insist("release", "wiki", "--yes").expect(DONE)
     assert [each.get("id") for each in site.cib().iter("resource_ref")] == ["web1", "web2"]
     assert not [line for line in configuration(site) if "wiki" in line]

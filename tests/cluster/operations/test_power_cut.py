@@ -95,7 +95,7 @@ def test_shutdown_and_start_work_on_a_node(settled_lab: Lab) -> None:
         install_program(member.root)
     with comes_back_as_it_was(lab):
         said = lab.run("alpha", "sh", "-c", '"$@" 2>&1', "sh", ON_NODE, *SHUT_DOWN, check=False)
-        assert "vmferry ends with alpha" in said, said
+        assert "vmferry will exit when alpha powers off" in said, said
         wait_until_off(lab)
         for node in lab.nodes:
             boot_without_cluster(lab, node)

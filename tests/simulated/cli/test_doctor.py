@@ -92,9 +92,9 @@ def test_something_wrong_ends_with_one_and_comes_first(vmferry: Vmferry) -> None
     ended = vmferry("doctor", on=Broken())
     assert ended.code == 1
     step, _, first, where, seen, why, *_ = ended.out.splitlines()
-    assert step.startswith("fix first: libvirt does not answer")
+    assert step.startswith("fix first: libvirt is not responding")
     assert first == "WRONG  libvirt: daemon"
-    assert where == "  bravo:" and seen.startswith("    libvirt does not answer")
+    assert where == "  bravo:" and seen.startswith("    libvirt is not responding")
     assert why.startswith("  why: ")
 
 

@@ -126,7 +126,7 @@ def test_an_interrupted_update_is_reported_until_it_is_repeated(site, monkeypatc
 
     with monkeypatch.context() as patch:
         patch.setattr(Run, "on_node", interrupt)
-        assert "up to date" not in site.run(f"fix {VM} --yes", None)
+        assert "up-to-date" not in site.run(f"fix {VM} --yes", None)
     assert site.troubles() == ["wrong"]
     site.run(f"fix {VM} --yes")
     assert site.troubles() == []

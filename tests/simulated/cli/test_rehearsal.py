@@ -98,17 +98,17 @@ def test_short_time_limit_is_a_warning_unless_a_deadline_replaces_it(site):
 @pytest.mark.parametrize(
     ("cause", "kind", "reaches", "end"),
     [
-        (unmanage, "unstoppable-vm", None, "before the storage"),
-        (start_stray_guest, "guest-without-resource", None, "before the storage"),
-        (serve_ceph, "storage-server", "guests", "part-way through the storage"),
-        (use_dlm, "dlm", "guests", "part-way through the storage"),
+        (unmanage, "unstoppable-vm", None, "before stopping the storage"),
+        (start_stray_guest, "guest-without-resource", None, "before stopping the storage"),
+        (serve_ceph, "storage-server", "guests", "while stopping the storage"),
+        (use_dlm, "dlm", "guests", "while stopping the storage"),
     ],
 )
 def test_run_ends_where_its_rehearsal_has_said(site, cause, kind, reaches, end):
     cause(site)
     plan, text = site.rehearse()
     assert (plan["until"], plan["reaches"], list_kinds(plan)) == ("nodes", reaches, [kind])
-    assert f"will end {end}" in text and "powers off" not in text
+    assert f"will end early, {end}" in text and "powers off" not in text
     assert f"ended early, {end}: {plan['obstacles'][0]['text']}" in site.finish(FAILED)
 
 
@@ -203,7 +203,7 @@ def test_last_line_names_the_guest_whose_power_was_cut(site, code):
     site.world.guest("web2").shutdown_s = 170
     if code:
         serve_ceph(site)
-    assert "the power of web1 was cut" in site.finish(code)
+    assert "web1 had to be forced off" in site.finish(code)
 
 
 def test_allow_reboot_is_accepted_but_not_advertised(site):

@@ -34,7 +34,7 @@ OLD, NEW = "1690000000", "1710000000"
                 f"{OLD} /usr/lib/modules/5.14.0-427.el9.x86_64/vmlinuz",
                 "/usr/libexec/qemu-kvm (deleted)",
             ],
-            "guests run an older QEMU than is installed",
+            "guests are running an older QEMU than the installed one",
         ),
         (["6.6.63-container", BOOTED], None),
     ],
@@ -51,7 +51,7 @@ async def test_a_node_needs_a_reboot_if_something_newer_is_installed(
 async def test_node_without_an_answer_is_reported() -> None:
     async with calm() as backend:
         backend.world.state.hosts["bravo"].tells["installed and running"] = "6.1.0\n"
-        with pytest.raises(Refused, match="not known whether it needs a reboot"):
+        with pytest.raises(Refused, match="cannot tell whether it needs a reboot"):
             await find_outdated_nodes(backend, [])
         with pytest.raises(Unknown):
             await find_outdated_nodes(backend, ["nosuch"])

@@ -117,5 +117,5 @@ async def test_a_target_for_a_restart_is_not_ignored_in_silence(backend, journal
     edits = PlanEdits(targets={"web1": "bravo"})
     proposal = await propose(backend, journal, edits, restarted=["web1"])
     assert any(
-        "no target can be chosen for web1" in each.text for each in proposal.briefing.effects
+        "you cannot choose a target for web1" in each.text for each in proposal.briefing.effects
     )

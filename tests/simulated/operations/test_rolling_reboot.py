@@ -159,7 +159,7 @@ async def test_ineffective_reboot_command_stops_the_rolling_reboot(
     assert isinstance(error, WorkflowFailed) and "charlie was not rebooted" in str(error)
     assert "charlie is in standby" in str(error) and "alpha is not rebooted" in str(error)
     assert "--continue" in str(error)
-    with pytest.raises(Refused, match="has not ended"):
+    with pytest.raises(Refused, match="has not finished"):
         await carry_out(rolling_reboot, backend, plan, journal)
     backend.world.execute(("reboot",), "charlie")  # by hand
     await backend.advance(60)
@@ -223,7 +223,7 @@ async def test_a_stop_on_the_way_home_can_be_continued(backend, journal):
     plan = await plan_rolling_reboot(backend, ["charlie"])
     proposal = await propose_reboot(Context(backend, journal), plan, on_queue=stop_the_return)
     error = await failure_of(run_proposal(proposal, proposal.stakes.full_consent, lambda _: None))
-    assert "the return of its VMs was stopped" in str(error) and "--continue" in str(error)
+    assert "moving its VMs back was interrupted" in str(error) and "--continue" in str(error)
     assert places(backend) != homes
     await go_on(backend, journal)
     assert (places(backend), boots_of_nodes(backend), marks(backend)) == (homes, [1, 1, 2], [])
@@ -250,7 +250,7 @@ async def test_a_guest_that_crashes_on_a_rebooted_node_stops_the_rolling_reboot(
     guest = next(each for each in backend.world.state.guests.values() if each.host == first)
 
     def crash(progress: Progress) -> None:
-        if progress.text == f"checking whether {second} may leave service":
+        if progress.text == f"checking whether {second} can be taken out of service":
             record_result(backend.world.state, guest, first, "monitor", 1, 0, "it died")
 
     error = await failure_of(rolling_reboot(backend, plan, journal, crash))
@@ -266,7 +266,7 @@ async def test_one_guest_may_shut_itself_down_on_a_rebooted_node(backend, journa
     guests = [each for each in backend.world.state.guests.values() if each.host == first][:count]
 
     def shut_down(progress: Progress) -> None:
-        if progress.text == f"checking whether {second} may leave service":
+        if progress.text == f"checking whether {second} can be taken out of service":
             for guest in guests:
                 backend.world.execute(("virsh", "destroy", guest.domain))
             backend.world.advance(90)
@@ -326,7 +326,7 @@ async def test_a_colleagues_standby_meanwhile_keeps_the_node_from_its_reboot(
     plan = await plan_rolling_reboot(backend, ["charlie"])
     backend.writer = HookedWriter(backend.writer, interfere)
     error = await failure_of(carry_out(rolling_reboot, backend, plan, journal))
-    assert "bravo is in standby, and quorum is at risk" in str(error)
+    assert "bravo is in standby, and taking" in str(error)
     assert boots_of_nodes(backend) == [1, 1, 1]
 
 
@@ -344,7 +344,7 @@ async def test_no_second_node_goes_into_standby_after_a_colleagues(
             typed(backend, *node_commands.standby("alpha", on=True).argv)
 
     error = await failure_of(rolling_reboot(backend, plan, journal, interfere))
-    assert "alpha is in standby, and quorum is at risk" in str(error)
+    assert "alpha is in standby, and taking" in str(error)
     assert str(node_commands.standby("charlie", on=True)) not in written(backend)
 
 
@@ -355,7 +355,7 @@ async def test_second_operator_sees_the_rolling_reboot_and_is_refused(
     await carry_out(rolling_reboot, backend, plan, journal)
     known = backend.cluster.node("charlie")
     assert known is not None and known.rolling_reboot == plan.reboot.mark
-    with pytest.raises(Refused, match=f"under way: {re.escape(plan.reboot.mark)}"):
+    with pytest.raises(Refused, match=f"in progress: {re.escape(plan.reboot.mark)}"):
         await plan_rolling_reboot(backend, ["alpha"], mark="carl@desk since noon")
 
 
@@ -365,9 +365,9 @@ async def test_rolling_reboot_pauses_where_requested(
     homes = places(backend)
     plan = await plan_rolling_reboot(backend, ["charlie"], command=(), pauses=[Pause.AFTER])
     reports = await carry_out(rolling_reboot, backend, plan, journal)
-    assert "paused: charlie is empty and in standby" in reports[-1].text
+    assert "paused: charlie is evacuated and in standby" in reports[-1].text
     reports = await carry_out(continue_reboot, backend, journal)
-    assert "paused: charlie is back, still in standby" in reports[-1].text
+    assert "paused: charlie is back, but still in standby" in reports[-1].text
     await go_on(backend, journal)
     assert outline(written(backend)) == outline(plan.commands)
     assert (places(backend), boots_of_nodes(backend)) == (homes, [1, 1, 1])
@@ -388,8 +388,8 @@ POINTS = (
     "moving db-primary to alpha",
     "put charlie into standby",
     "reboot charlie",
-    "waiting until charlie answers with a new boot id",
-    "waiting until charlie has joined the cluster",
+    "waiting for charlie to come back with a new boot id",
+    "waiting for charlie to join the cluster",
     "take charlie out of standby",
     "moving db-primary to charlie",
 )

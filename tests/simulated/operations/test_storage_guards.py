@@ -113,7 +113,7 @@ async def test_a_client_of_a_degraded_external_ceph_is_not_held_up(backend, jour
 async def test_each_reboot_needs_its_own_consent_if_nobody_can_tell(backend, journal):
     backend.serve(OSD)
     context, plan = Context(backend, journal), await plan_rolling_reboot(backend, NODES[:2])
-    assert any("pauses for you to check whether Ceph" in each.text for each in plan.problems)
+    assert any("pause so that you can check whether Ceph" in each.text for each in plan.problems)
     with pytest.raises(WorkflowFailed, match=r"whether Ceph.*--allow-unchecked.*--continue"):
         await carry_out(rolling_reboot, backend, plan, journal)
     with pytest.raises(Refused):

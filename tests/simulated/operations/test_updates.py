@@ -98,7 +98,7 @@ async def test_an_interrupted_update_is_followed_and_cannot_be_skipped(context, 
 @pytest.mark.parametrize("stays_off", [False, True])
 async def test_an_update_whose_node_goes_down_is_no_success(context, charlie, stays_off):
     charlie.stays_off = stays_off
-    with pytest.raises(WorkflowFailed, match=r"not known.*--continue"):
+    with pytest.raises(WorkflowFailed, match=r"(cannot tell|is unknown).*--continue"):
         await begin(
             context,
             "upgrade",

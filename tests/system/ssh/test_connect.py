@@ -70,7 +70,7 @@ async def test_a_refused_connection_is_said(connect: Connect, site: Site) -> Non
 
 async def test_a_machine_that_says_nothing_is_given_up(connect: Connect, site: Site) -> None:
     async with silent(site, "alpha"):
-        with pytest.raises(Unreachable, match=r"does not answer within 0\.2 s"):
+        with pytest.raises(Unreachable, match=r"did not respond within 0\.2 s"):
             await connect("alpha", connect_timeout_s=0.2).first_reachable()
 
 

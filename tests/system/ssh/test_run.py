@@ -88,7 +88,7 @@ async def test_many_callers_share_one_connection_and_at_most_eight_sessions(
 async def test_a_command_that_takes_too_long_ends_there_and_leaves_no_channel(
     host: Host, alpha: Server
 ) -> None:
-    with pytest.raises(TimedOut, match="sleep gave no answer") as failure:
+    with pytest.raises(TimedOut, match="sleep did not respond") as failure:
         await host.run(["sleep", "1000"], timeout_s=0.2)
     assert failure.value.where == "alpha"
     await alpha.until(lambda: not alpha.pids and not alpha.sessions)

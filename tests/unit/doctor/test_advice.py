@@ -135,7 +135,7 @@ def test_on_fail_of_migrate_to_does_not_help_a_guest_that_has_gone_over(finding:
     [
         ("restart", "Pacemaker would then stop web1 and start it again", ("web1",)),
         ("ignore", "Pacemaker would then stop web1 on alpha anyway", ("web1",)),
-        ("standby", "alpha would then be emptied, and web1 started elsewhere", ("web1",)),
+        ("standby", "alpha would then be evacuated, and web1 started elsewhere", ("web1",)),
         ("stop", "Pacemaker would then stop web1", ("web1",)),
         ("fence", "alpha would then be fenced, with all its guests", ("web1", "mate")),
     ],

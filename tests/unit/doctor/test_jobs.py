@@ -61,7 +61,7 @@ def test_a_migration_is_no_job_in_its_own_way() -> None:
 def test_the_fix_for_an_external_snapshot_writes_to_no_image() -> None:
     """The overlay may have been merged already, and the image below it may be a shared base."""
     (finding,) = judged(told(external="nightly\nbefore update\n"))
-    assert "never be reverted" in lines(finding)[0]
+    assert "the snapshot is lost" in lines(finding)[0]
     assert [line for line in lines(finding) if not line.startswith("#")] == [
         "virsh -c qemu:///system snapshot-delete web1 nightly --metadata",
         "virsh -c qemu:///system snapshot-delete web1 'before update' --metadata",

@@ -72,7 +72,7 @@ def test_one_cause_is_one_error_however_many_pairs_show_it():
 def test_what_endangers_data_is_mended_first():
     context = nobody_listens(LIVE, options={"stonith-enabled": "false"})
     step = first_step(judge(context, (*NETWORK, fencing.CHECK)).findings)
-    assert step == "fix first, of 2 errors: fencing is off"
+    assert step == "fix first (of 2 errors): fencing is off"
 
 
 def test_a_guest_node_is_no_doubt():

@@ -27,12 +27,12 @@ def with_bravo(state, size=5):
     ("state", "size", "voters", "reason"),
     [
         (NodeState.OFFLINE, 5, (), None),
-        (NodeState.OFFLINE, 4, (), "quorum is at risk"),
-        (NodeState.STANDBY, 3, (), "quorum is at risk"),
+        (NodeState.OFFLINE, 4, (), "quorum at risk"),
+        (NodeState.STANDBY, 3, (), "quorum at risk"),
         (NodeState.STANDBY, 3, ("bravo",), None),
-        (NodeState.OFFLINE, 3, ("bravo",), "quorum is at risk"),
-        (NodeState.UNCLEAN, 5, (), "not known what runs there"),
-        (NodeState.PENDING, 5, (), "not known what runs there"),
+        (NodeState.OFFLINE, 3, ("bravo",), "quorum at risk"),
+        (NodeState.UNCLEAN, 5, (), "cannot tell what is running there"),
+        (NodeState.PENDING, 5, (), "cannot tell what is running there"),
     ],
 )
 def test_whether_a_second_node_may_leave(state, size, voters, reason):

@@ -37,7 +37,7 @@ def defined(uuid="1", title="", *, is_running=False):
 @pytest.mark.parametrize(
     ("cluster", "on_alpha", "on_bravo", "reason"),
     [
-        (HEALTHY, defined(is_running=True), defined(is_running=True), "runs twice"),
+        (HEALTHY, defined(is_running=True), defined(is_running=True), "is running twice"),
         (HEALTHY, defined(), defined("2"), "different domains"),
         (HEALTHY, defined(), defined(title="newer"), "define wiki differently"),
         (with_vm(HEALTHY, domain=None), defined(is_running=True), defined(), "may belong to web1"),
@@ -91,7 +91,7 @@ def test_standby_excuses_only_storage_that_pacemaker_will_start(fault, state, is
     "silence", [Finding.of_silence("timed out", "bravo"), finding(DATA_UNKNOWN, State.UNKNOWN)]
 )
 def test_node_that_does_not_answer_is_not_taken_for_fit(silence):
-    with pytest.raises(Refused, match="not known"):
+    with pytest.raises(Refused, match="cannot tell"):
         list_banned(silence)
 
 

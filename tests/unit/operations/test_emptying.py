@@ -52,7 +52,7 @@ from support.operations.states import (
 VM_BY_VM, BY_STANDBY = EvacuationWay.VM_BY_VM, EvacuationWay.STANDBY
 GiB = 1 << 30
 UNFIT_CLUSTERS = [
-    (replace(HEALTHY, stale=SILENCE), "does not answer"),
+    (replace(HEALTHY, stale=SILENCE), "is not responding"),
     (replace(HEALTHY, maintenance=True), "maintenance mode"),
     (replace(HEALTHY, quorum=False), "quorum"),
     (replace(HEALTHY, pacemaker_version="1.1.23"), "1.1.23"),
@@ -81,8 +81,8 @@ def test_empty_node_needs_no_libvirt_for_its_evacuation():
     ("cluster", "reason"),
     [
         *UNFIT_CLUSTERS,
-        (with_node(HEALTHY, "bravo", **STANDBY), "quorum is at risk"),
-        (with_node(HEALTHY, "charlie", **OFFLINE), "quorum is at risk"),
+        (with_node(HEALTHY, "bravo", **STANDBY), "quorum at risk"),
+        (with_node(HEALTHY, "charlie", **OFFLINE), "quorum at risk"),
         (with_node(HEALTHY, "bravo", rolling_reboot="bob"), "another rolling reboot"),
         (replace(HEALTHY, fencing=(Fencing("bravo", "reboot", "pending"),)), "being fenced"),
         (

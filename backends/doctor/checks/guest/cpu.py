@@ -272,7 +272,7 @@ def _judge_passthrough(context: CheckContext, vm: str, home: str, target: str) -
             "cpu",
             State.WRONG if wrong else State.WARNING,
             f"it uses its host's CPU ({ours[0]}); that node has {theirs[0]}{less}",
-            "the guest may go on using instructions that the CPU there lacks, and crash",
+            "the guest may keep using instructions that the CPU there lacks, and crash",
             target,
             vm,
             _advise_baseline(context, vm),

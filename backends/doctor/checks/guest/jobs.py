@@ -153,7 +153,7 @@ def _judge_vm(context: CheckContext, vm: VM, held: SnapshotsAndJobs) -> Iterator
     elif held.block_jobs:
         yield _refused(
             vm,
-            f"a job is under way on a disk: {', '.join(held.block_jobs).lower()}",
+            f"a job is running on a disk: {', '.join(held.block_jobs).lower()}",
             "libvirt refuses to migrate it until that has ended",
             f"wait for it to end; see virsh -c qemu:///system blockjob {name} DISK --info",
             Code.RUNNING_JOB,
@@ -166,7 +166,7 @@ def _of_snapshots(vm: VM, held: SnapshotsAndJobs, name: str) -> Finding:
     names = (*held.external, *held.internal)
     count = "a snapshot" if len(names) == 1 else f"{len(names)} snapshots"
     virsh = "virsh -c qemu:///system"
-    lines = ["# the guest keeps running, but can never be reverted; let a backup end first"]
+    lines = ["# the guest keeps running, but the snapshot is lost; let any backup finish first"]
     lines += [f"{virsh} snapshot-delete {name} {shlex.quote(each)}" for each in held.internal]
     # Nothing is merged, since the image below may be the base of other guests. Without --metadata,
     # libvirt 9 and newer would merge the overlay into it.

@@ -51,9 +51,9 @@ def _advise_adoption(domain: str) -> Fix:
 
 def _report(cluster: Cluster, vm: VM, seen: str, nodes: tuple[str, ...]) -> Finding:
     """It has no effect of its own: the cluster state already rules out any move."""
-    why = "two copies of a guest destroy its disk"
+    why = "two instances of a guest destroy its disk"
     if len(nodes) == 1:
-        why = "Pacemaker may start a second copy on the same disk"
+        why = "Pacemaker may start a second instance on the same disk"
     if vm.found_on:
         why = with_reason(why, advise_on_sighting(cluster, vm))
     look = shlex.join(("virsh", "-c", "qemu:///system", "dominfo", vm.domain or vm.id))

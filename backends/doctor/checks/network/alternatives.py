@@ -40,7 +40,7 @@ def judge(context: CheckContext) -> Iterator[Finding]:
         said, way = route.parameters.get(TRANSPORT), _best_way(context, route)
         if said:
             seen = f"{TRANSPORT} is {said}"
-            why = "libvirt has no such transport for another host: every migration fails at once"
+            why = "libvirt has no such remote transport, so every migration fails immediately"
         elif way:
             seen = f"{TRANSPORT} is not set, and TLS reaches no node; {way[TRANSPORT]} does"
             why = "without that parameter libvirt uses TLS: every migration fails at once"

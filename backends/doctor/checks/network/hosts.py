@@ -172,7 +172,7 @@ def _judge_name(
     if node == other:
         why = "the other nodes cannot reach a service that binds to this name"
     elif is_used:
-        why = "a migration to the node of that name goes to its own source, and fails"
+        why = "a migration to that node connects back to the source node, and fails"
     else:
         why = _NAME_NOT_USED
     return Finding(
@@ -311,7 +311,7 @@ def _judge_clocks(context: CheckContext) -> Iterator[Finding]:
                 "or too late",
                 node,
                 fixes=(
-                    Fix(("timedatectl    # on each node; go on only where NTP is inactive",)),
+                    Fix(("timedatectl    # on each node; continue only where NTP is inactive",)),
                     Fix(("# the clock may jump, which ends timed constraints early or late",)),
                     *unit_fixes("enable --now", CHRONY_UNIT),
                 ),

@@ -134,7 +134,7 @@ def judge_daemon(node: str, answer: ProbeResult, daemon: Daemon) -> Iterator[Fin
     forbidden = "authentication" in answer.stderr or "ermission denied" in answer.stderr
     if not answer.answered or forbidden:
         yield unanswered(
-            Topic.LIBVIRT, "daemon", node, "whether libvirt answers", answer, RUN_UNKNOWN
+            Topic.LIBVIRT, "daemon", node, "whether libvirt is responding", answer, RUN_UNKNOWN
         )
         return
     yield Finding(
@@ -143,7 +143,7 @@ def judge_daemon(node: str, answer: ProbeResult, daemon: Daemon) -> Iterator[Fin
         State.WRONG,
         "virsh is not installed"
         if answer.missing
-        else f"libvirt does not answer: {cite(answer.said)}",
+        else f"libvirt is not responding: {cite(answer.said)}",
         "no VM can be moved to or from here: the resource agent needs virsh, which needs libvirt",
         node,
         fixes=_fixes_for_no_virsh() if answer.missing else _fixes_for_no_answer(daemon),

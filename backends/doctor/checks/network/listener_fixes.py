@@ -63,7 +63,7 @@ class Daemon(Struct, frozen=True):
             return Fix(lines)
         of_it = f"crm_resource --resource {shlex.quote(self.resource)} --meta"
         before = f"{of_it} --set-parameter maintenance --parameter-value true"
-        check = "# go on only if the daemon runs again, or Pacemaker restarts the guests"
+        check = "# continue only if the daemon runs again, or Pacemaker restarts the guests"
         return Fix((before, *lines, check, f"{of_it} --delete-parameter maintenance"))
 
     def port(self, transport: str) -> int:

@@ -81,7 +81,7 @@ def _judge_shutdown_lock(context: CheckContext) -> Iterator[Finding]:
         "shutdown-lock",
         State.WARNING,
         f"shutdown-lock is {options['shutdown-lock']}{until}",
-        "the VMs of a node that is shut down cleanly stay stopped until it is back: empty it first",
+        "after a clean shutdown, a node's VMs stay stopped until it is back, so evacuate it first",
         impact=UNPROTECTED,
     )
 

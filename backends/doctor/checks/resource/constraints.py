@@ -58,7 +58,7 @@ def _of_leftovers(cluster: Cluster, vm: VM) -> Iterator[Finding]:
         Topic.RESOURCE,
         "leftover constraints",
         State.WARNING,
-        f"a move or a ban left {names}",
+        f"a move or a ban left {names} behind",
         why if is_banned else _EXPIRED,
         vm=vm.id,
         fixes=some if keeps_some else Fix.of(*clearing_all(vm)),
@@ -75,7 +75,8 @@ def _of_preference(cluster: Cluster, vm: VM) -> Iterator[Finding]:
         if is_in_force(cluster, each):
             seen = f"it returns to {each.node or 'one node'} whenever it can ({each.id})"
             why = (
-                "keep that if the node is its home. If not, `vmferry prefer VM NODE --lift` shows "
+                "keep it if the VM should prefer that node. If not, "
+                "`vmferry prefer VM NODE --lift` shows "
                 "what would move without it, and asks before it removes it"
             )
         else:

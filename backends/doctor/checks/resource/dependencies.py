@@ -69,7 +69,7 @@ def _judge_vm(vm: VM, predictions: Mapping[str, Prediction]) -> Finding:
         DEPENDENCIES,
         State.WARNING,
         f"a move to {any_of(bad)} means a stop and a start{beside}{because}",
-        "it depends on a resource that must itself stop or is missing: the guest is rebooted",
+        "the guest is rebooted, because a resource that it depends on must stop or is missing",
         vm=vm.id,
         impact=RESTARTS,
         paths=() if len(bad) + len(unable) == len(predictions) else _to(bad),

@@ -64,7 +64,7 @@ _REBOOTS = (
     "(it sets on-fail=block during its own moves)",
 )
 _PRICE = (
-    "A permanent on-fail=block has a price: a guest that dies in a migration stays down, and a "
+    "A permanent on-fail=block has a risk: a guest that dies in a migration stays down, and a "
     "blocked VM holds up its node's shutdown, until you run `vmferry abort VM`"
 )
 _HARMS_OTHERS = {

@@ -131,7 +131,7 @@ def _judge_migrate_to(
         check,
         State.WRONG if wrong else State.WARNING,
         seen,
-        "when the time is up, Pacemaker stops the guest and starts it again"
+        "when the timeout expires, Pacemaker stops the guest and starts it again"
         if wrong
         else "a guest that keeps dirtying its memory may not arrive in time, and is then rebooted",
         vm=vm.id,

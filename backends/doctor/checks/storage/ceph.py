@@ -190,7 +190,7 @@ def _judge_failure(context: CheckContext, pool: _Pool, node: str, error: str) ->
         impact=CANNOT_RUN,
     )
     if _TIMED_OUT.search(error):
-        why = "Ceph does not answer this node: guests freeze on it, and migrations to it fail"
+        why = "Ceph is not responding to this node: guests freeze on it, and migrations to it fail"
         ports = "# allow this node to reach Ceph on the TCP ports 3300, 6789 and 6800 to 7568"
         fix = Fix((ports if working else _STATUS,))
         yield replace(failure, why=why, fixes=(fix,), impact=STORAGE_DOWN, passes=True)
@@ -322,7 +322,7 @@ def _judge_daemons(daemons: Daemons, answers: Answers) -> Need | None:
             said = answer.said or f"exit status {answer.exit_status}"
             return Need(Spare.NOT_YET, f"it cannot tell yet ({said})")
     if not all(answer.answered for answer in own):
-        return Need(Spare.UNKNOWN, "it has not answered in time")
+        return Need(Spare.UNKNOWN, "it did not respond in time")
     if not all(answer.ok for answer in own):
         return Need(Spare.UNKNOWN, "no node can run `ceph … ok-to-stop`", lacks_access=True)
     if any(None in each for each in ids.values()):

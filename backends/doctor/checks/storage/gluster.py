@@ -203,7 +203,7 @@ def _judge_bricks(daemons: Daemons, answers: Answers) -> Need | None:
         said = cite(answer.said) if answer.said else f"exit status {answer.exit_status}"
         return Need(Spare.NOT_YET, f"`gluster volume heal` fails ({said})")
     if not answer.answered:
-        return Need(Spare.UNKNOWN, "it has not answered in time")
+        return Need(Spare.UNKNOWN, "it did not respond in time")
     if not answer.ok and (answer.missing or _DENIED.search(answer.stderr)):
         return _NO_ACCESS
     has_single_copies = "is not of type replicate" in answer.stdout + answer.stderr

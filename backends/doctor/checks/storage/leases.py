@@ -180,7 +180,7 @@ def _follow_mount(
         yield Fix(("systemctl daemon-reload", f"systemctl start {MEMBER.id}"), node=node)
     vms = {resource.outer_id: resource for _, resource in context.vms}.values()
     of_vms = (str(link(vm, MEMBER)) for vm in vms for link in (fixes.order, fixes.colocate))
-    check = f"# go on only if {MEMBER.outer_id} runs on every node, or VMs are stopped"
+    check = f"# continue only if {MEMBER.outer_id} runs on every node, or VMs are stopped"
     yield Fix(
         (fixes.create_clone(MEMBER, _JOIN_S), *on_mount, "crm_resource --wait", check, *of_vms)
     )

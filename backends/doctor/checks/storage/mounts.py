@@ -69,7 +69,7 @@ def _report(context: CheckContext, node: str, mount: Mount, advise: Advisor) -> 
         _CHECK,
         State.UNKNOWN,
         f"{mount.target} ({mount.source}) hangs",
-        "a guest that needs it cannot start or arrive there until it answers",
+        "a guest that needs it cannot start or arrive there until it responds",
         node,
         fixes=(advise(mount),),
         impact=replace(DATA_UNKNOWN, now=Now.AT_RISK),
@@ -87,7 +87,7 @@ def _report(context: CheckContext, node: str, mount: Mount, advise: Advisor) -> 
         hung,
         state=State.WRONG,
         seen=f"{hung.seen}, which freezes {some_of(frozen)}",
-        why="guests continue when it answers again; a forced unmount would cost them their disks",
+        why="guests continue when it responds again; a forced unmount would take their disks away",
         concerns=frozen,
         impact=replace(DATA_UNKNOWN, migration=Effect.SENDING_FAILS, now=Now.IMPAIRED),
     )

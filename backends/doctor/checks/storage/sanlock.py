@@ -64,7 +64,7 @@ def parse_status(output: ProbeResult) -> Status:
     """Parse `sanlock client status`. Without a daemon it fails and prints nothing. Raises
     `BadAnswer`."""
     if not output.answered:
-        raise BadAnswer("sanlock gave no answer")
+        raise BadAnswer("sanlock did not respond")
     if output.missing or not output.stdout.strip():
         return Status(running=False)
     found = []

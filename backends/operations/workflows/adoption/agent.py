@@ -66,10 +66,10 @@ async def explain_disagreement(backend: Backend, vm: VM, guest_on: Sequence[str]
     if not failures:
         state = "failed" if vm.failed else "running"
         return Refused(
-            f"Pacemaker's probes do not agree with libvirt; they found it {state} on "
-            f"{all_of(vm.nodes or ['no node'])}, and libvirt runs it on "
+            f"Pacemaker and libvirt disagree; Pacemaker found the VM {state} on "
+            f"{all_of(vm.nodes or ['no node'])}, but libvirt runs it on "
             f"{all_of(guest_on or ['no node'])}",
-            fix="see `vmferry logs` for what the agent has said",
+            fix="see `vmferry logs` for the resource agent's messages",
         )
     errors = await explain_failures(backend, failures)
     fix = "fix that error, then try again"

@@ -33,18 +33,20 @@ def find_home(cluster: Cluster, draft: Draft, found: Mapping[str, Presence]) -> 
     running = [node for node, there in found.items() if there.is_running]
     known = {node: there.xml for node, there in found.items() if there.xml}
     if len(running) > 1:
-        what = f"{domain} runs twice, on {all_of(running)}"
-        raise Refused(what, fix="two copies of a guest destroy its disk: end one of them")
+        what = f"{domain} is running twice, on {all_of(running)}"
+        raise Refused(
+            what, fix="stop one of them, because two instances of a guest destroy its disk"
+        )
     if not known:
         raise _explain_unknown_domain(cluster, domain)
     if len({*map(identify, known.values())}) > 1:
         what = f"{all_of(known)} have different domains with the name {domain}"
-        raise Refused(what, fix="rename or undefine those that are not meant")
+        raise Refused(what, fix="rename or undefine the ones that you do not want to adopt")
     homes = [node for node in running or known if wanted in (None, node)]
     if not homes:
         raise Refused(f"libvirt has {domain} on {all_of(running or known)}, not on {wanted}")
     if len({known[node] for node in homes}) > 1:
-        raise Refused(f"{all_of(homes)} define {domain} differently", fix="choose one: --from")
+        raise Refused(f"{all_of(homes)} define {domain} differently", fix="choose one with --from")
     _require_known_owners(cluster, domain, running)
     return homes[0]
 
@@ -75,9 +77,9 @@ def list_excluded(
     barred = [configuration.barred.get(each.id, ()) for each in draft.peers]
     for node in cluster.nodes:
         if node.kind is NodeKind.GUEST:
-            yield node.name, "it is a guest itself"
+            yield node.name, "it is a guest node"
         elif node.state in LOST:
-            yield node.name, "it is offline, and does not get the definition"
+            yield node.name, "it is offline, so the definition cannot be copied there"
         elif node.name not in found:
             yield node.name, "libvirt is not installed there"
         elif barred and all(node.name in each for each in barred):
@@ -107,7 +109,9 @@ def _require_answers(fitting: Fitting, name: str) -> None:
     for finding in fitting.report.unchecked.affecting(name):
         is_node_silent = finding.code is Code.NO_ANSWER and finding.node in fitting.context.nodes
         if finding.doubts_storage or is_node_silent:
-            raise Refused(f"where it could run is not known: {in_words(finding)}", fix="try again")
+            raise Refused(
+                f"cannot tell where the VM could run: {in_words(finding)}", fix="try again"
+            )
 
 
 def _calls_for_ban(finding: Finding) -> bool:
@@ -137,8 +141,8 @@ def list_definitions(draft: Draft, found: Mapping[str, Presence]) -> Iterator[Co
         if keeps_tpm or there.is_defined:
             if posixpath.dirname(draft.path) == LIBVIRT_FOLDER:
                 what = f"updating libvirt's definition on {node} would change {draft.path}"
-                raise Refused(what, fix="name a file in another folder with --definition")
-            how = f"with {ATTRIBUTE} for its TPM" if keeps_tpm else "as it runs"
+                raise Refused(what, fix="name a file in another directory with --definition")
+            how = f"with {ATTRIBUTE} for its TPM" if keeps_tpm else "from the running guest"
             yield definition_commands.define_xml(draft.domain, node, xml, how=how)
 
 
@@ -152,7 +156,7 @@ def _require_complete(draft: Draft, xml: str, there: Presence) -> None:
         is_own = posixpath.dirname(draft.path) == LIBVIRT_FOLDER
         how = f"with `virsh edit {draft.domain}`" if is_own else "on every node"
         raise Refused(
-            f"{draft.domain} would lose state at a restart: {'; '.join(lacks)}",
+            f"{draft.domain} would lose state when it restarts: {'; '.join(lacks)}",
             fix=f"correct the file {how}, or name a new file with --definition",
         )
 
@@ -173,7 +177,7 @@ def list_files(
     if others := [node for node, each in found.items() if each.file not in (None, xml)]:
         keep = f"--definition {path} uses it as it is; or " if is_same and not is_trusted else ""
         raise Refused(
-            f"{path} exists on {all_of(others)} with another content, and is not overwritten",
+            f"{path} exists on {all_of(others)} with different content, and is not overwritten",
             fix=f"{keep}move it away, or name another file with --definition",
         )
     nodes = _list_nodes_to_write(context, path, found, home)

@@ -74,7 +74,10 @@ from backends.pacemaker.xml import truth
 _STICKINESS = "10000"
 """More than usual preferences, and less than the INFINITY of a move."""
 _RISKS = ("if Pacemaker's probes do not find the guest as planned, the resource is removed again",)
-_BY_HAND = "from now on Pacemaker starts it from that file: no `virsh start`, no `virsh edit`"
+_BY_HAND = (
+    "from now on, Pacemaker starts the VM from its definition file, so do not use "
+    "`virsh start` or `virsh edit`"
+)
 
 
 async def propose_adoption(context: Context, domain: str, wishes: Wishes) -> Proposal[Adoption]:
@@ -176,7 +179,7 @@ def _begin_draft(
     peers = [each for each in list_peers(cluster, configuration) if wishes.like in (None, each.id)]
     if wishes.like and not peers:
         raise Refused(
-            f"{wishes.like} is no example: it is being changed, or has no definition file"
+            f"{wishes.like} cannot be copied: it is being changed, or has no definition file"
         )
     draft = choose_names(cluster, peers, domain, wishes)
     require_unclaimed(cluster, draft.name, domain)
@@ -285,7 +288,7 @@ async def _predict_adoption(
     if intent.is_running and len(others) == len(actions):
         raise Refused(
             f"Pacemaker would not let {name} run on {home}",
-            fix="check quorum, the node's capacity, and whether all that it needs runs there",
+            fix="check quorum, the node's capacity, and whether the VM's dependencies run there",
         )
     return others
 
@@ -296,14 +299,17 @@ def _describe_guest(cluster: Cluster, plan: Adoption) -> Iterator[Remark]:
     state = f"keeps running on {intent.node}" if intent.is_running else "stays shut off"
     yield Remark(f"{intent.domain} {state}", Level.GOOD)
     if len(plan.limits) == len(cluster.nodes) - 1:
-        yield Remark(f"it can run only on {intent.node}: a standby there stops it", Level.CAUTION)
+        yield Remark(
+            f"the VM can run only on {intent.node}, so a standby there will stop it", Level.CAUTION
+        )
     elif plan.obstacle:
         yield Remark(
-            f"a move restarts it, since it cannot migrate live: {plan.obstacle}", Level.CAUTION
+            f"a move will restart the VM, because it cannot migrate live: {plan.obstacle}",
+            Level.CAUTION,
         )
     for why in dict.fromkeys(why for _, why in plan.limits):
         nodes = all_of(node for node, reason in plan.limits if reason == why)
-        yield Remark(f"a constraint keeps it from {nodes}: {why}", Level.CAUTION)
+        yield Remark(f"a constraint will keep the VM off {nodes}: {why}", Level.CAUTION)
 
 
 def _describe_nodes(plan: Adoption) -> Iterator[str]:
@@ -314,7 +320,7 @@ def _describe_nodes(plan: Adoption) -> Iterator[str]:
         yield f"use {plan.path} as it is"
     there = plan.found[plan.intent.node]
     for lack in there.list_lacks(there.xml, "libvirt's definition"):
-        yield f"follow the running guest: {lack}"
+        yield f"match the running guest: {lack}"
     yield from (each.purpose for each in plan.definitions)
     if plan.intent.autostart:
-        yield f"turn libvirt's autostart off on {all_of(plan.intent.autostart)}"
+        yield f"disable libvirt's autostart on {all_of(plan.intent.autostart)}"

@@ -58,10 +58,13 @@ from backends.pacemaker.cib.references import Removal
 
 _AT_REST = (VMState.RUNNING, VMState.PAUSED, VMState.STOPPED)
 _ALONE = (
-    "nothing starts, restarts or moves it afterwards: libvirt's autostart is not turned on, and a "
-    "standby takes away the storage that Pacemaker provides"
+    "afterwards, nothing will start, restart or move the VM. vmferry does not enable libvirt's "
+    "autostart, and a standby takes away any storage that Pacemaker provides"
 )
-_FINAL = "this cannot be undone: `adopt` makes a new resource, without its settings and constraints"
+_FINAL = (
+    "this cannot be undone: `adopt` creates a new resource, without the old settings and "
+    "constraints"
+)
 
 
 class Release(Struct, frozen=True):
@@ -84,7 +87,7 @@ async def propose_release(
     vm, removal = require_vm(cluster, name), await read_removal(backend, name)
     _require_at_rest(cluster, vm, removal)
     if vm.domain is None:
-        raise Refused(f"the name of the domain of {name} is not known")
+        raise Refused(f"the domain name of {name} is unknown")
     path = await _read_config_path(backend, name)
     found = await survey(backend, list_present(cluster), vm.domain, path)
     node = _choose_node(vm, found, removal)
@@ -126,9 +129,9 @@ def _require_at_rest(cluster: Cluster, vm: VM, removal: Removal, own: str | None
     require_readable(cluster, vm.id)
     for each in cluster.records:
         if vm.id in (each.resource, each.cause) and each.run != own and not each.is_abandoned:
-            raise Refused(f"an operation of {each.by} on {vm.id} has not ended")
+            raise Refused(f"an operation on {vm.id} by {each.by} has not finished")
     if not removal.has_begun and (vm.state not in _AT_REST or cluster.migration(vm.id)):
-        raise Refused(standing_text(vm), fix="release it once it runs, or is stopped")
+        raise Refused(standing_text(vm), fix="release it once it is either running or stopped")
 
 
 async def _read_config_path(backend: Backend, name: str) -> str:
@@ -202,7 +205,7 @@ def _list_definition(
         return ()
     if xml == there.file:
         return (definition_commands.define(intent.domain, intent.node, path),)
-    how = "as it runs" if there.is_running else f"from {path}"
+    how = "from the running guest" if there.is_running else f"from {path}"
     return (definition_commands.define_xml(intent.domain, intent.node, xml, how),)
 
 
@@ -212,7 +215,7 @@ def _list_differences(there: Presence, xml: str, path: str) -> Iterator[str]:
     others = {
         "the running guest": there.live_xml,
         path: there.file,
-        "libvirt's present definition": there.xml if there.is_defined else None,
+        "libvirt's current definition": there.xml if there.is_defined else None,
     }
     chosen, own = parse_domain(xml), "the released domain's definition"
     for name, other_xml in others.items():
@@ -229,13 +232,13 @@ def _describe_plan(plan: Release, path: str) -> Iterator[Remark]:
     """Yield the plan's lines on what becomes of the guest, its definition and its resource."""
     intent = plan.intent
     if dependents := plan.removal.dependents:
-        text = f"what depends on {intent.name}, and no longer will: {', '.join(dependents)}"
+        text = f"these resources will no longer depend on {intent.name}: {', '.join(dependents)}"
         yield Remark(text, Level.CAUTION)
     state = "keeps running" if intent.is_running else "stays shut off"
     yield Remark(f"{intent.domain} {state} on {intent.node}", Level.GOOD)
     if not plan.definition:
         unused = f", and does not read {path}" if path else ""
-        yield Remark(f"libvirt on {intent.node} keeps the definition that it has{unused}")
+        yield Remark(f"libvirt on {intent.node} keeps its current definition{unused}")
     yield from (Remark(each.purpose) for each in (*plan.definition, *plan.removal.detachments))
     yield Remark(f"delete the resource {intent.name}{f'; {path} stays' if path else ''}")
 
@@ -251,7 +254,7 @@ async def _run_release(proposal: Proposal[Release], run: Run) -> None:
         _require_at_rest(run.cluster, vm, now, run.life.run)
         is_there = vm.node == (intent.node if intent.is_running else None)
         if not now.has_begun and not (is_there and now == plan.removal):
-            raise Refused("its place or its constraints have changed since the plan")
+            raise Refused("its node or its constraints have changed since the plan was made")
         for action in await run.backend.simulate(()):
             if action.resource == intent.name and not action.is_blocked:
                 raise Refused(f"Pacemaker is about to {action}")
@@ -280,7 +283,7 @@ async def _require_same_definition(backend: Backend, plan: Release) -> None:
     for there in (await survey(backend, [intent.node], intent.domain, plan.path)).values():
         xml = await _choose_definition(backend, intent, plan.path, there)
         if _list_definition(intent, plan.path, there, xml) not in ((), plan.definition):
-            what = f"the guest or the file of {intent.name} has changed since the plan"
+            what = f"the guest or the file of {intent.name} has changed since the plan was made"
             raise Refused(what, fix="review the new plan")
 
 
@@ -291,13 +294,17 @@ async def _finish_release(run: Run, intent: ReleaseIntent) -> None:
     if run.cluster.vm(name) is not None:
         if not (await read_removal(run.backend, name)).has_begun:
             run.entry.close("not released", End.REJECTED)
-            run.say(Stage.DONE, f"the release of {name} had not begun: Pacemaker keeps it")
+            run.say(
+                Stage.DONE, f"the release of {name} had not begun, so Pacemaker still manages it"
+            )
             return
         try:
             await finish_removal(run, name)
         except VmferryError as error:
             fix = f"`vmferry release {name}` finishes it"
-            raise WorkflowFailed(f"{name} may be half released: {error.text}", fix=fix) from error
+            raise WorkflowFailed(
+                f"{name} may be only partly released: {error.text}", fix=fix
+            ) from error
     run.entry.close("released")
     try:
         nodes = await locate_guest(run.backend, intent.domain)
@@ -306,11 +313,13 @@ async def _finish_release(run: Run, intent: ReleaseIntent) -> None:
     if intent.is_running and not nodes:
         raise WorkflowFailed(f"{name} is released, but its guest is no longer seen on any node")
     if moved := [node for node in nodes if node != intent.node]:
-        what = f"{name} is released, but has got to {all_of(moved)}, where it may not be defined"
+        what = f"{name} is released, but has moved to {all_of(moved)}, where it may not be defined"
         raise WorkflowFailed(
             what, fix=f"there: {definition_commands.define(intent.domain, moved[0], None)}"
         )
-    state = f"runs on {all_of(nodes)}" if nodes else f"is shut off, and defined on {intent.node}"
+    state = (
+        f"is running on {all_of(nodes)}" if nodes else f"is shut off, and defined on {intent.node}"
+    )
     run.say(Stage.DONE, f"{name} is released: the domain {intent.domain} {state}")
 
 

@@ -64,12 +64,14 @@ async def finish_removal(run: Run, name: str) -> None:
     async def require_left_alone() -> None:
         """Raise `Refused` if Pacemaker manages the VM again."""
         if (vm := run.cluster.vm(name)) is not None and vm.managed and not vm.maintenance:
-            raise Refused(f"somebody has let Pacemaker manage {name} again")
+            raise Refused(f"someone has put {name} back under Pacemaker's control")
 
     async def require_forgotten() -> None:
         """Raise `WorkflowFailed` if Pacemaker still has an operation history of the VM."""
         if not _is_forgotten(name, run.cluster):
-            raise WorkflowFailed(f"Pacemaker has not forgotten {name}, and would stop its guest")
+            raise WorkflowFailed(
+                f"Pacemaker still has {name} in its resource history, and would stop its guest"
+            )
 
     # A transition from before the first write may still bring a result.
     await run.until(lambda now: not now.busy_resources, within_s=PROBED_WITHIN_S, idle=True)

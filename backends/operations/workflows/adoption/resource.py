@@ -77,7 +77,9 @@ def choose_names(cluster: Cluster, peers: Sequence[Resource], domain: str, wishe
     )
     name = wishes.name or _to_id(name)
     if not re.fullmatch(r"[A-Za-z_][A-Za-z0-9_.-]*", name):
-        raise Refused(f"{name!r} cannot be the name of a resource", fix="choose another: --name")
+        raise Refused(
+            f"{name!r} cannot be the name of a resource", fix="choose another with --name"
+        )
     paths = [each.config or "" for each in peers]
     folder = commonest(map(posixpath.dirname, paths)) or _FOLDER
     usual = (
@@ -85,7 +87,7 @@ def choose_names(cluster: Cluster, peers: Sequence[Resource], domain: str, wishe
     )
     path = wishes.definition or usual
     if not re.fullmatch(r"(/[\w.+:@=,-]+)+", path):
-        fix = "name a file by its absolute path, without blanks: --definition"
+        fix = "give --definition an absolute path without spaces"
         raise Refused(f"VirtualDomain cannot read {path!r}", fix=fix)
     return Draft(name, domain, path, peers, wishes)
 
@@ -169,7 +171,9 @@ def fold(cib: bytes, name: str, edits: Sequence[Command]) -> etree._Element:
     old = {each.get("id") for each in read_shared(cib).root.iterfind("configuration//*[@id]")}
     for each in own.iter("*"):
         if each.get("id") in old:
-            raise Refused(f"the id {each.get('id')} is taken", fix="choose another name: --name")
+            raise Refused(
+                f"the id {each.get('id')} is taken", fix="choose another name with --name"
+            )
     return own
 
 

@@ -98,9 +98,11 @@ def require_unclaimed(cluster: Cluster, name: str, domain: str) -> None:
     """Raise `Refused` if the domain already has a resource, or this resource name is taken."""
     for vm in cluster.vms:
         if (vm.domain or vm.id) == domain:
-            raise Refused(f"the domain {domain} belongs to the VM {vm.id} already")
+            raise Refused(f"the domain {domain} already belongs to the VM {vm.id}")
     if cluster.vm(name) or cluster.resource(name):
-        raise Refused(f"there is a resource {name} already", fix="choose another name: --name")
+        raise Refused(
+            f"a resource named {name} already exists", fix="choose another name with --name"
+        )
 
 
 async def _require_in_place(run: Run, intent: AdoptionIntent) -> tuple[str, ...]:
@@ -108,7 +110,7 @@ async def _require_in_place(run: Run, intent: AdoptionIntent) -> tuple[str, ...]
     nodes = await locate_guest(run.backend, intent.domain)
     expected = (intent.node,) if intent.is_running else ()
     if nodes != expected:
-        raise Refused(f"libvirt now has its guest on {all_of(nodes) if nodes else 'no node'}")
+        raise Refused(f"the guest is now running on {all_of(nodes) if nodes else 'no node'}")
     return nodes
 
 
@@ -120,7 +122,9 @@ async def _require_unchanged(run: Run, plan: Adoption) -> None:
     for node, now in (await survey(run.backend, nodes, domain, plan.path)).items():
         then = plan.found[node]
         if (now.is_defined and now.xml != then.xml) or now.list_lacks(then.live_xml, "the plan"):
-            raise Refused(f"{domain} has changed on {node} since the plan", fix="try again")
+            raise Refused(
+                f"{domain} has changed on {node} since the plan was made", fix="try again"
+            )
 
 
 def _is_held(run: Run, intent: AdoptionIntent) -> bool:
@@ -173,11 +177,11 @@ async def _hand_over(run: Run, intent: AdoptionIntent) -> None:
 
     if (await read_removal(run.backend, name)).has_begun:
         raise Refused("an earlier run had begun to revert it")
-    run.say(Stage.PROBING, f"waiting until Pacemaker has probed for {name}")
+    run.say(Stage.PROBING, f"waiting for Pacemaker to probe {name}")
     if not await run.until(partial(_is_probed, name), within_s=PROBED_WITHIN_S, idle=True):
-        fix = "see what Pacemaker waits for with `vmferry status`, then try again"
+        fix = "run `vmferry status` to see what Pacemaker is waiting for, then try again"
         if late := _list_unprobed(name, run.cluster):
-            raise Refused(f"Pacemaker has not probed for it on {all_of(late)}", fix=fix)
+            raise Refused(f"Pacemaker has not probed the VM on {all_of(late)}", fix=fix)
         raise Refused("Pacemaker is still busy after its probes", fix=fix)
     for command in _list_autostart(intent, on=False):
         await run.on_node(command, Stage.CHANGING)
@@ -207,7 +211,9 @@ async def _revert_adoption(run: Run, intent: AdoptionIntent, why: str) -> None:
         await run.change(lambda _: edits, Stage.RELEASING)
         await finish_removal(run, name)
     except VmferryError as error:
-        what = f"{intent.domain} was not adopted: {why}; its resource may be left ({error.text})"
+        what = (
+            f"{intent.domain} was not adopted: {why}; its resource may still exist ({error.text})"
+        )
         raise WorkflowFailed(what, fix=f"`vmferry release {name}` removes it") from error
     await _close_unadopted(run, intent)
 

@@ -70,11 +70,15 @@ def describe_remedy(
     if there.is_running:
         stop = f"virsh shutdown {domain}   # wait until it is off: a reboot is not enough"
         steps = [*_prepare_stop(domain, there), stop, *steps, f"virsh start {domain}"]
-    yield Remark(f"to lose nothing, do this on {intent.node} before you adopt it:", Level.CAUTION)
+    yield Remark(
+        f"to avoid losing anything, do this on {intent.node} before you adopt it:", Level.CAUTION
+    )
     for number, step in enumerate(dict.fromkeys(steps), start=1):
         yield Remark(f"  {number}. {step}")
     if any("SHARED" in step for step in steps):
-        yield Remark("  SHARED is a folder that all nodes share, such as that of its disks")
+        yield Remark(
+            "  SHARED is a directory that all nodes share, such as the one with the VM's disks"
+        )
     if any(each.paths and each.impact.lost == tpm.LOST for each in risks):
         yield Remark(f"  a shared TPM migrates live only with {tpm_lock.NEEDED}")
 

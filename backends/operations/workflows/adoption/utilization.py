@@ -38,11 +38,15 @@ def derive_utilization(cluster: Cluster, peers: Sequence[Resource], guest: Domai
             continue  # Most VMs do without it.
         own, is_sure = _derive_value(name, examples, guest)
         if own is None:
-            warnings.append(f"set its utilization {name} yourself: until then it counts as 0")
+            warnings.append(
+                f"set the utilization attribute {name} yourself; until then it counts as 0"
+            )
             continue
         values[name] = str(own)
         if not is_sure:
-            warnings.append(f"check its utilization {name}={own}: it is estimated from other VMs")
+            warnings.append(
+                f"check the utilization {name}={own}, which was estimated from other VMs"
+            )
     return Utilization(values, tuple(warnings))
 
 

@@ -90,7 +90,8 @@ def warn_of_pcs(commands: Sequence[Command]) -> tuple[str, ...]:
     may delete."""
     warning = (
         "pcs does not show parameters on migrate_to, and `pcs resource update VM op migrate_to …` "
-        "deletes them. Run `vmferry fix VM` after that, or the next standby may reboot the guest"
+        "deletes them. If you use that command, run `vmferry fix VM` afterwards, or the next "
+        "standby may reboot the guest"
     )
     return (warning,) if any(map(sets_migration_parameter, commands)) else ()
 

@@ -156,15 +156,15 @@ def _find_kept(guest: Domain, xml: str, evidence: Evidence) -> dict[Difference, 
 def _describe_kept(files: Mapping[str, _File], vm: VM, path: str) -> tuple[list[str], list[str]]:
     """Describe the differences between guest and config file that the update leaves alone. Return
     those that may cost data, and the others."""
-    advice = f"If it is not, run `vmferry fix {vm.id} --as-running`"
+    advice = f"If nobody has, run `vmferry fix {vm.id} --as-running`"
     may_cost_data = {}
     for file in files.values():
         for difference, origin in file.kept.items():
             seen = difference.describe(path)
             if origin is Origin.FILE:
-                may_cost_data[f"{seen}. That is an edit of the file, and stays"] = False
+                may_cost_data[f"{seen}. Someone has edited the file, so vmferry keeps this"] = False
             else:
-                text = f"{seen}. That may be an edit of the file, and stays. {advice}"
+                text = f"{seen}. Someone may have edited the file, so vmferry keeps this. {advice}"
                 may_cost_data[text] = difference.has_state
     grave = [text for text in may_cost_data if may_cost_data[text]]
     harmless = [text for text in may_cost_data if not may_cost_data[text]]

@@ -51,7 +51,7 @@ from backends.pacemaker.cib.reversal import (
 )
 
 _MOST_TARGETS = 3
-NEEDS_NO_FIX = "lacks no setting"
+NEEDS_NO_FIX = "needs no changes to its settings"
 """How the reason begins for which a plan for several VMs skips one that is set up already."""
 
 
@@ -95,7 +95,7 @@ async def _draft_part(context: Context, name: str, *, as_running: bool) -> Propo
     draft = await _draft_fit(context, name, as_running=as_running)
     plan = draft.plan
     if plan.is_needless:
-        rest = f"; `vmferry fix {name}` names what else to do" if plan.remaining else ""
+        rest = f"; `vmferry fix {name}` lists what else to do" if plan.remaining else ""
         return replace(draft, refusal=f"{name} {NEEDS_NO_FIX}{rest}")
     if draft.refusal and plan.obstacle:
         return replace(draft, refusal=f"{draft.refusal}; {plan.obstacle}")
@@ -118,7 +118,7 @@ async def _draft_fit(context: Context, name: str, *, as_running: bool = False) -
     remaining = (*map(Remark, update.kept), *fitting.remaining)
     intent = await run_in_thread(_make_intent, cib, vm, edits)
     intent = replace(intent, definition=path if update.commands else None)
-    title = f"Make {name} fit to migrate"
+    title = f"Set up {name} for live migration"
     if update.commands and not edits:
         title = f"Update the definition of {name}"
     draft = await _draft_from_plan(
@@ -168,8 +168,8 @@ def _require_at_rest(cluster: Cluster, name: str) -> VM:
         raise Refused(f"{name} is no longer in the configuration")
     require_readable(cluster, name)
     if cluster.migration(name) or any(each.resource == name for each in cluster.records):
-        fix = "wait for its end; `vmferry status` says whether it was abandoned"
-        raise Refused(f"another operation on {name} has not ended", fix=fix)
+        fix = "wait for it to finish; `vmferry status` shows whether it was abandoned"
+        raise Refused(f"another operation on {name} has not finished", fix=fix)
     return vm
 
 
@@ -265,7 +265,7 @@ async def _run_fit(proposal: Proposal[Fit], run: Run) -> None:
         """Raise `Refused` if the VM is busy, would be restarted, or has other settings by now."""
         _require_no_restart(_require_at_rest(run.cluster, intent.vm), intent)
         if not await _has_settings(run.backend, intent.vm, intent.before, intent.after):
-            what = f"the settings of {intent.vm} have changed since the plan"
+            what = f"the settings of {intent.vm} have changed since the plan was made"
             raise Refused(what, fix="review the new plan")
 
     await run.require_permission(intent.edits)
@@ -286,13 +286,13 @@ def _describe_result(plan: Fit) -> str:
     """Return the last line of a fix whose commands have all been sent."""
     intent, update = plan.intent, plan.update
     if plan.obstacle:
-        return f"{intent.vm} is changed, but cannot migrate live yet: {plan.obstacle}"
-    changed = "has its earlier settings" if intent.undoes else "is set up for live migration"
+        return f"{intent.vm} was changed, but still cannot migrate live: {plan.obstacle}"
+    changed = "has its previous settings again" if intent.undoes else "is set up for live migration"
     if not update.commands:
         return f"{intent.vm} {changed}"
-    updated = "has a definition that is up to date"
+    updated = "now has an up-to-date definition"
     if update.kept or update.obstacle:
-        updated += ", except for what may be an edit"
+        updated += ", except for differences that may be manual edits"
     if intent.edits:
         return f"{intent.vm} {changed}, and {updated}"
     return f"{intent.vm} {updated}"
@@ -305,7 +305,7 @@ async def _update_definitions(run: Run, intent: FitIntent, update: DefinitionUpd
         vm = require_vm(run.cluster, intent.vm)
         now = await plan_update(run.backend, vm, update.path, as_running=update.as_running)
         if not {*now.commands} <= {*update.commands}:
-            raise Refused("its guest or its file has changed since the plan")
+            raise Refused("its guest or its file has changed since the plan was made")
         for command in now.commands:
             await run.on_node(command, Stage.FIXING)
     except VmferryError as error:
@@ -327,19 +327,23 @@ async def _finish_fit(run: Run, intent: FitIntent) -> None:
     if intent.definition is not None and not (intent.edits and is_unchanged):
         run.entry.close("interrupted")
         text = f"the update of the definition of {intent.vm} was interrupted"
-        run.say(Stage.DONE, f"{text}: `vmferry fix {intent.vm}` does what is left", partial=True)
+        run.say(Stage.DONE, f"{text}; run `vmferry fix {intent.vm}` to finish it", partial=True)
     elif is_unchanged:
         run.entry.close("not written", End.REJECTED)
         run.say(Stage.DONE, f"{intent.vm} had not been changed yet, and stays as it is")
     else:
         run.entry.close("written")
-        run.say(Stage.DONE, f"the settings of {intent.vm} have changed: nothing is left to do")
+        run.say(
+            Stage.DONE, f"the settings of {intent.vm} have changed, so there is nothing left to do"
+        )
 
 
 def _plan_undo(_cluster: Cluster, intent: FitIntent, past: PastAction) -> PastAction:
     """Offer to restore the earlier settings. An update of a definition cannot be undone."""
     if not intent.edits:
-        return replace(past, why_not="the earlier definition lacks a part of the running guest")
+        return replace(
+            past, why_not="the previous definition lacks something that the running guest has"
+        )
     return replace(past, propose=partial(_propose_undo, intent), edits=intent.undo)
 
 
@@ -349,7 +353,7 @@ async def _propose_undo(done: FitIntent, context: Context) -> Proposal[Fit]:
     if not await _has_settings(context.backend, done.vm, done.after):
         raise Refused(
             f"the settings or constraints of {done.vm} have changed since its fix",
-            fix="`vmferry undo --list` has the commands, which would overwrite that",
+            fix="`vmferry undo --list` shows the commands, but they would overwrite those changes",
         )
     intent = FitIntent(
         vm=done.vm,

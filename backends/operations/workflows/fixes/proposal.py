@@ -108,7 +108,7 @@ def _draft_for_next_stop(draft: Proposal[Fixes], stopped: Sequence[str]) -> Prop
     these guests now."""
     several = len(draft.plan.fixes) > 1
     effects = [
-        Remark(f"If applied now, it stops the guest of {some_of(stopped)}.", Level.HARM),
+        Remark(f"Applying the fix now stops the guest of {some_of(stopped)}.", Level.HARM),
         Remark(_LATER),
     ]
     if several:

@@ -135,7 +135,7 @@ def _require_no_surprise_restart(run: Run, intent: FixIntent) -> str:
     # The closing check has not seen the time before a resumption.
     raise WorkflowFailed(
         f"{vm.id} was restarted during this change; {standing_text(vm)}",
-        fix=f"the change itself has been made; `vmferry why {vm.id}` says what happened",
+        fix=f"the change itself has been made; `vmferry why {vm.id}` shows what happened",
     )
 
 
@@ -179,12 +179,13 @@ async def _require_consent(
     if that is missing, or if Pacemaker would do more than was shown."""
     cluster = await backend.wait_for_answer()
     if silent := cluster.stale_pacemaker():
-        raise Refused(f"Pacemaker does not answer on any node: {silent.reason}")
+        raise Refused(f"Pacemaker is not responding on any node: {silent.reason}")
     actions = await predict_side_effects(backend, fix.commands)
     if shown is not None and {each.what for each in actions} - {each.what for each in shown}:
         now = " and ".join(map(str, actions))
         raise Refused(
-            f"the cluster has changed since: Pacemaker would now {now}", fix="review the new plan"
+            f"the cluster has changed since the plan was made: Pacemaker would now {now}",
+            fix="review the new plan",
         )
     stopped = guests_stopped(cluster, fix, actions)
     if fix.restarts and not stopped and not await is_permanently_stopped(backend, fix.vm):

@@ -184,7 +184,7 @@ def _find_obstacle(context: CheckContext, report: Report, vm: VM, *, connects: b
     for each in report.unchecked.affecting(vm.id):
         if each.doubts_storage:
             return f"not checked: {in_words(each)}"
-    return None if connects else "no transport is seen to work"
+    return None if connects else "no working migration transport was found"
 
 
 def _find_decisive_fault(report: Report, vm: VM, targets: Sequence[str]) -> Finding | None:
@@ -218,14 +218,14 @@ def _describe_remaining(report: Report, left: Iterable[Finding]) -> Iterator[Rem
     for group in group_findings(each for each in left if each.hinders or _is_warning_of_vm(each)):
         lines, more = first_fix_lines(report, group, _MOST_ADVICE)
         if group[0].hinders:
-            label = "left to you" if lines else "the doctor"
+            label = "fix by hand" if lines else "the doctor found"
             yield Remark(f"{label}: {in_words(group[0])}; {group[0].why}", Level.CAUTION)
         else:
             for each in {each.seen: each for each in group}.values():
-                yield Remark(f"the doctor: {in_words(each)}; {each.why}", Level.CAUTION)
+                yield Remark(f"the doctor found: {in_words(each)}; {each.why}", Level.CAUTION)
         yield from (Remark(f"{line.bullet}{line}") for line in lines)
         if more:
-            yield Remark(f"→ and the like in {more} more places")
+            yield Remark(f"→ and {more} more like these")
 
 
 def _warn_of_settings(settings: Sequence[Command]) -> Iterator[str]:
@@ -233,6 +233,6 @@ def _warn_of_settings(settings: Sequence[Command]) -> Iterator[str]:
     yield from warn_of_pcs(settings)
     for name, value in (pair for each in settings for pair in each.meaning.settings):
         if (name, value) == (TRANSPORT, "tcp"):
-            yield "the transport tcp is not encrypted"
+            yield "the tcp transport is not encrypted"
         if name == "migrate_options" and "--unsafe" in (value or ""):
-            yield "like the other VMs it gets --unsafe, which turns libvirt's check of disks off"
+            yield "like the other VMs, it gets --unsafe, which disables libvirt's disk safety check"

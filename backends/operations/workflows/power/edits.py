@@ -115,7 +115,7 @@ def stop_vms(
         *(constraint_commands.end_start_preference(vm.id) for vm in vms if vm.id in marked),
     )
     if not vms:
-        return _join_edits("renew the marks of the shutdown", edits)
+        return _join_edits("renew the shutdown markers", edits)
     return _join_edits("stop the VMs, and remember where they ran", edits)
 
 
@@ -277,7 +277,7 @@ def note_start(boot_ids: Sequence[str], kept: Collection[str], cluster: Cluster)
         if not is_noted and mark.resource not in kept:
             stamp = replace(mark.stamp, is_resumed=True, boot_id=next(iter(boot_ids), ""))
             edits += _restamp(cluster, mark, stamp)
-    return _join_edits("note that the start has begun", edits)
+    return _join_edits("record that the start has begun", edits)
 
 
 def leave_to_operator(names: Collection[str], cluster: Cluster) -> Write:
@@ -322,7 +322,7 @@ def remove_marks(kept: Collection[str], cluster: Cluster) -> Write:
         *(resource_commands.delete_meta(each.resource, SHUTDOWN) for each in marks),
         *(constraint_commands.end_start_preference(each.resource) for each in marks),
     )
-    return _join_edits("remove the marks of the shutdown", edits)
+    return _join_edits("remove the shutdown markers", edits)
 
 
 def _join_edits(purpose: str, edits: Iterable[Command]) -> Write:

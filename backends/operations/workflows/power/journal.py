@@ -28,7 +28,7 @@ def journaled(run: Run, kind: str) -> Iterator[Run]:
 POWER = OperationSpec(
     PowerIntent,
     lambda intent: DOING[intent.kind],
-    "a shutdown or start of the cluster was interrupted; repeating its command continues it",
+    "a shutdown or start of the cluster was interrupted; run the same command again to continue",
     is_reported_once=True,
     undo="use `vmferry start-cluster` or `vmferry shutdown-cluster` instead",
 )

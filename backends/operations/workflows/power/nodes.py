@@ -177,7 +177,7 @@ async def power_off(run: Run, node: str, words: Sequence[str], *, waits: bool) -
     try:
         await send()
         if waits and await wait_for(run, find_missing, run.backend.limit_s(_OFF_WITHIN_S)):
-            return f"{node} still answers after the command to power off"
+            return f"{node} is still responding after the power-off command"
     except VmferryError as error:
         return error.text
     return None

@@ -46,7 +46,7 @@ async def require_boot_id(backend: Backend, node: str) -> str:
         return output.stdout.strip()
     why = cite(facts.error or output.said) or "no answer in time"
     raise WorkflowFailed(
-        f"the boot id of {node} cannot be read ({why}), so a reboot could not be proven"
+        f"the boot id of {node} cannot be read ({why}), so vmferry could not verify a reboot"
     )
 
 
@@ -69,13 +69,13 @@ async def require_empty(backend: Backend, node: str) -> None:
             guests = list_guests(await backend.collect(node, [DOMAINS]))
         if guests is None or not output.ok:
             why = cite(facts.error or output.said) or "no answer in time"
-            why = "the list may lack guests" if output.ok else why
+            why = "the list may be incomplete" if output.ok else why
             raise Refused(
-                f"not known whether a guest runs on {node}: its processes could not be listed"
-                f" ({why})"
+                f"cannot tell whether a guest is running on {node}: its processes could not be "
+                f"listed ({why})"
             )
         if any(map(is_update_process, output.lines)):
-            raise Refused(f"an update is still running on {node}", fix="wait until it has ended")
+            raise Refused(f"an update is still running on {node}", fix="wait for it to finish")
         here = sorted(guests)
     if here:
         raise Refused(f"still running on {node}: {', '.join(here)}")
@@ -98,7 +98,7 @@ async def wait_for_new_boot(
     """
     began = backend.cluster.taken_at
     limit_s = stretch(GOES_DOWN_WITHIN_S) if goes_down_within_s is None else goes_down_within_s
-    report(Progress("", Stage.PROVING, f"waiting until {node} answers with a new boot id"))
+    report(Progress("", Stage.PROVING, f"waiting for {node} to come back with a new boot id"))
     reported_s = 0.0
     while (now := await read_boot_id(backend, node)) in (None, before):
         passed_s = backend.cluster.taken_at - began
@@ -118,13 +118,13 @@ async def wait_for_new_boot(
         if passed_s > stretch(BOOTS_WITHIN_S):
             raise WorkflowFailed(
                 f"{node} has not come back {span_text(passed_s)} after its reboot",
-                fix=f"look at the console of {node}",
+                fix=f"check the console of {node}",
             )
         if passed_s - reported_s >= _REPORT_EVERY_S:
             reported_s = passed_s
             state = "has not gone down" if now else "is not back"
             limit = span_text(limit_s if now else stretch(BOOTS_WITHIN_S))
-            text = f"{node} {state} after {span_text(passed_s)}; vmferry waits up to {limit}"
+            text = f"{node} {state} after {span_text(passed_s)}; waiting up to {limit}"
             report(Progress("", Stage.PROVING, text))
         await let_time_pass(backend, _ASK_EVERY_S)
 

@@ -118,7 +118,7 @@ async def require_ready(
     `accepted`: the keys of the problems that the operator has confirmed. Raises `Refused`.
     """
     backend, report, began = run.backend, run.report, run.cluster.taken_at
-    report(Progress("", Stage.PREPARING, f"checking whether {node} may leave service"))
+    report(Progress("", Stage.PREPARING, f"checking whether {node} can be taken out of service"))
     while True:
         await run.wait_for_migrations()
         await wait_until_in_service(backend, node, reboot)
@@ -214,7 +214,7 @@ async def wait_until_dispensable(
     `accepted`: those of `Shutdown.unchecked` that the operator answers for. Raises `Refused`.
     """
     began = backend.cluster.taken_at
-    report(Progress("", Stage.PREPARING, f"checking whether {node} may go down now"))
+    report(Progress("", Stage.PREPARING, f"checking whether {node} can safely go down now"))
     has_asked_again = False
     while True:
         shutdown = await judge_node_shutdown(backend, node)
@@ -227,7 +227,7 @@ async def wait_until_dispensable(
         elif not unchecked:
             return
         elif has_asked_again:
-            fix = "check that yourself, since going on needs UNCHECKED or --allow-unchecked"
+            fix = "check this yourself; to continue, type UNCHECKED or use --allow-unchecked"
             raise Refused(f"it is not known {', nor '.join(unchecked)}", fix=fix)
         else:
             has_asked_again = True  # One answer may have been late, or a guest on its way.

@@ -22,7 +22,8 @@ from backends.operations.workflows.evacuation.plan import list_vms_on
 GO_ON = "vmferry rolling-reboot --continue"
 GIVE_UP = "vmferry rolling-reboot --end"
 AFTER_FAILED_UPDATE = (
-    f"`{GO_ON}` runs the update again (with --skip-update it does not), `{GIVE_UP}` gives up"
+    f"run `{GO_ON}` to retry the update (add --skip-update to skip it), "
+    f"or `{GIVE_UP}` to abandon the rolling reboot"
 )
 
 
@@ -136,7 +137,7 @@ def _describe_current_node(cluster: Cluster, entry: JournalEntry, name: str) -> 
     """Describe the state, the VMs and the update of the node that the rolling reboot is working
     on."""
     if cluster.stale_pacemaker() is not None:
-        return f"the state of {name} is not known"
+        return f"the state of {name} is unknown"
     node = cluster.node(name)
     state = node_state_text(node.state) if node is not None else "gone"
     text = f"{name} is {state}"

@@ -38,7 +38,7 @@ async def find_outdated_nodes(backend: Backend, nodes: Sequence[str]) -> dict[st
     for name in asked:
         output = facts[name].outputs.get(INSTALLED.name, ProbeResult())
         if not output.ok or len(output.lines) < 2:
-            raise Refused("not known whether it needs a reboot", where=name, fix="name the nodes")
+            raise Refused("cannot tell whether it needs a reboot", where=name, fix="name the nodes")
         if reasons := list(_list_reboot_reasons(*output.lines)):
             found[name] = "; ".join(reasons)
     return found
@@ -54,7 +54,7 @@ def _list_reboot_reasons(running: str, booted_at: str, *rest: str) -> Iterator[s
     elif kernels.get(running, 0) > int(booted_at):
         yield f"kernel {running} was reinstalled since the last boot"
     if any(line.endswith(" (deleted)") for line in rest):
-        yield "guests run an older QEMU than is installed"
+        yield "guests are running an older QEMU than the installed one"
 
 
 def _parse_flavour(release: str) -> list[str]:

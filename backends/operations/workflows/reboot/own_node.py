@@ -49,7 +49,7 @@ def warn_of_own_reboot(
 def describe_own_reboot(reboot: RollingReboot, node: str) -> str:
     """Say that vmferry ends with the reboot of this node, and how to continue."""
     return (
-        f"vmferry runs on {node} and will end when {node} reboots. "
+        f"vmferry runs on {node} and will exit when {node} reboots. "
         f"{_describe_next_steps(node, reboot.starts_on(node), GO_ON)} as the same user. "
         f"Until then, {node} stays in standby"
     )
@@ -60,8 +60,8 @@ def warn_of_own_fencing(own: OwnNode, start: Sequence[Command]) -> tuple[str, ..
     if (node := own.name) is None:
         return _describe_doubt(own.unanswered)
     return (
-        f"vmferry runs on {node} and will end when the power is cut, so it cannot check the "
-        "result: for that, run the test from another machine. "
+        f"vmferry runs on {node} and will die when the power is cut, so it cannot check the "
+        "result. To have the result checked, run the test from another machine. "
         f"{_describe_next_steps(node, start, f'vmferry unstandby {node}')}",
     )
 
@@ -69,7 +69,7 @@ def warn_of_own_fencing(own: OwnNode, start: Sequence[Command]) -> tuple[str, ..
 def _describe_doubt(nodes: Sequence[str]) -> tuple[str, ...]:
     """Return a warning for each of these silent nodes that vmferry may be running on it."""
     return tuple(
-        f"the boot id of {node} could not be read: if vmferry runs there, it will end with {node}"
+        f"the boot id of {node} is unknown: if vmferry runs there, it will go down with {node}"
         for node in nodes
     )
 

@@ -109,7 +109,7 @@ def why_needs_shell(command: Sequence[str]) -> str | None:
         if " " in word:
             continue  # It was quoted, and so is meant as one argument.
         if syntax := _SHELL_SYNTAX.search(word):
-            return f"no shell runs the reboot command, so `{syntax[0]}` has no effect in it"
+            return f"the reboot command is not run by a shell, so `{syntax[0]}` has no effect"
     return None
 
 

@@ -40,7 +40,7 @@ def why_cannot_leave_service(
     if (reason := why_unsupported(cluster)) is not None:
         return reason
     if (stale := cluster.stale_pacemaker()) is not None:
-        return f"Pacemaker does not answer on any node: {stale.reason}"
+        return f"Pacemaker is not responding on any node: {stale.reason}"
     if cluster.maintenance:
         return "the cluster is in maintenance mode"
     if (lost := without_quorum(cluster)) is not None:
@@ -56,8 +56,8 @@ def _list_objections(
     for node in cluster.nodes:
         if node.rolling_reboot not in (None, mark):
             yield (
-                f"another rolling reboot is under way: {node.rolling_reboot} ({node.name}). If "
-                f"that is over, remove its mark with {node_commands.unmark_for_reboot(node.name)}"
+                f"another rolling reboot is in progress: {node.rolling_reboot} ({node.name}). If "
+                f"it is over, remove its marker with {node_commands.unmark_for_reboot(node.name)}"
             )
     yield from _describe_absences(cluster, name, standby)
     for event in cluster.fencing:
@@ -90,9 +90,9 @@ def _describe_absences(cluster: Cluster, name: str, standby: Collection[str]) ->
     for node in absent:
         state = f"{node.name} is {node_state_text(node.state)}"
         if not has_majority:
-            yield f"{state}, and quorum is at risk with {name} out of service too"
+            yield f"{state}, and taking {name} out of service too would put quorum at risk"
         elif node.state in (NodeState.UNCLEAN, NodeState.PENDING):
-            yield f"{state}, so it is not known what runs there"
+            yield f"{state}, so vmferry cannot tell what is running there"
 
 
 def is_failure_over(cluster: Cluster, failure: Failure) -> bool:

@@ -236,7 +236,7 @@ def _list_warnings(
         shutdown = shutdowns.get(name, Shutdown())
         yield from shutdown.remarks
         for question in shutdown.unchecked:
-            yield f"once {name} is empty, vmferry pauses for you to check {question}"
+            yield f"once {name} is evacuated, vmferry will pause so that you can check {question}"
         for text in describe_strays(cluster, name):
             yield f"{text}: the rolling reboot will stop at {name} unless that guest is gone"
     for failure in cluster.failures:
@@ -246,7 +246,7 @@ def _list_warnings(
             state = node_state_text(node.state)
             yield f"{node.name} is {state}: several nodes will be out of service at once"
     for name in reboot.voters:
-        yield f"{name} is in standby, but its vote counts: it has to stay up"
+        yield f"{name} is in standby, but it must stay up because its vote is needed for quorum"
     for node in cluster.nodes:
         if of_all and node.kind is NodeKind.REMOTE:
             yield f"{node.name} is a remote node: it is rebooted only if you name it"
@@ -321,7 +321,7 @@ async def plan_turn(
         plan = await plan_evacuation(backend, node, report, protect=reboot.protect)
     rest = without_vms(plan, [vm for vm in plan.interrupted(WAY) if vm in reboot.shut_down])
     if why := why_left_out(rest, reboot.restarted) or _why_restart_lacks_room(rest, report):
-        raise Refused(f"{node} can no longer be emptied in the way that you confirmed: {why}")
+        raise Refused(f"{node} can no longer be evacuated as you confirmed: {why}")
     return replace(plan, protections=())
 
 

@@ -70,7 +70,7 @@ from backends.operations.workflows.reboot.run import (
 
 NAME = "rolling reboot"
 _MOST_FAILOVER_WARNINGS = 4
-_DOING = "rebooting the nodes one after the other"
+_DOING = "rebooting the nodes one at a time"
 RebootProposal = Proposal[RollingRebootPlan]
 
 
@@ -105,10 +105,10 @@ def _make_headline(cluster: Cluster, plan: RollingRebootPlan) -> str:
     if plan.reboot.update:
         verb = "Updates and reboots" if plan.reboot.command else "Updates"
     else:
-        verb = "Reboots" if plan.reboot.command else "Empties"
+        verb = "Reboots" if plan.reboot.command else "Evacuates"
     text = f"{verb} {len(plan.turns)} of {len(list_members(cluster))} nodes"
     if plan.left_out:
-        text += f", without {some_of(list(plan.left_out))}"
+        text += f", skipping {some_of(list(plan.left_out))}"
     text += _describe_order(plan, cluster.dc)
     live = sum(len(turn.evacuation.having(WAY, Outcome.LIVE)) for turn in plan.turns)
     return f"{text}; {2 * live} migrations"
@@ -118,7 +118,7 @@ def _list_ignored_targets(context: Context, plan: RollingRebootPlan) -> Iterator
     """Yield a remark if the operator has chosen targets for VMs that cannot migrate live."""
     cold = {*plan.stopped, *(vm for vms in plan.undecided.values() for vm in vms)}
     if vms := [vm for vm in context.edits.targets if vm in cold]:
-        text = f"no target can be chosen for {some_of(vms)}, which cannot migrate live"
+        text = f"you cannot choose a target for {some_of(vms)}, which cannot migrate live"
         yield Remark(text, Level.HARM)
 
 
@@ -186,7 +186,9 @@ async def propose_rest(
         `Refused` if another vmferry has done so since the plan."""
         with lock_reboot(context) as entry:
             if _list_update_notes(entry) != shown:
-                raise Refused("another vmferry has continued it since this plan was made")
+                raise Refused(
+                    "another vmferry has continued the rolling reboot since this plan was made"
+                )
             if update:
                 entry.note(Mark.ACCEPTED, "another update command", update=update)
             if skip_update:
@@ -252,10 +254,12 @@ def _describe_open_update(entry: JournalEntry, *, is_skipped: bool) -> Iterator[
     for node in read_reboot(entry).nodes:
         mark = find_update_mark(entry.notes, node)
         if mark is Mark.UPDATING:
-            yield Remark(f"vmferry follows the update of {node}, and does not start it twice")
+            yield Remark(
+                f"vmferry will follow the update already started on {node}, not run it again"
+            )
         elif mark is Mark.UPDATE_FAILED:
-            fate = "is SKIPPED" if is_skipped else "runs again"
-            yield Remark(f"the update of {node} has failed, and {fate}", Level.CAUTION)
+            fate = "will be SKIPPED" if is_skipped else "will run again"
+            yield Remark(f"the update of {node} failed, and {fate}", Level.CAUTION)
 
 
 async def propose_end(context: Context, *, start: bool = False) -> RebootProposal:
@@ -286,7 +290,7 @@ async def propose_end(context: Context, *, start: bool = False) -> RebootProposa
         run=partial(_run_end, [each.change for each in starts]),
         name=NAME,
         title="Abandon the rolling reboot, and leave the nodes as they are",
-        label="Give up",
+        label="Abandon",
         doing="ending the rolling reboot",
         work=Work(
             commands=(*with_history_cleared(first, backend.cluster, actions), *last),
@@ -314,7 +318,7 @@ def lock_reboot(context: Context) -> Iterator[JournalEntry]:
         raise Refused("you have no unfinished rolling reboot on this cluster")
     entry = context.journal.lock(unfinished[0])
     if entry is None:
-        raise Refused("another vmferry is carrying it out")
+        raise Refused("another vmferry is running this rolling reboot")
     try:
         yield entry
     finally:
@@ -398,7 +402,7 @@ def _warn_of_way_back(cluster: Cluster, turn: Turn, reboot: RollingReboot) -> It
         outcome = f"the rolling reboot will stop at {turn.node} before that"
         if all(prefers(cluster, require_vm(cluster, vm), turn.node) for vm in vms):
             outcome = f"the preference for {turn.node} will be suspended"
-        yield f"the end of the standby would restart {some_of(vms)}, so {outcome}"
+        yield f"ending the standby would restart {some_of(vms)}, so {outcome}"
 
 
 def _list_actions(turn: Turn) -> Iterator[Action]:
@@ -433,11 +437,11 @@ def _describe_turns(plan: RollingRebootPlan) -> Iterator[Remark]:
     """Yield what happens on each empty node, where vmferry has to start Pacemaker, and which other
     resources stop."""
     if plan.turns:
-        yield Remark(f"Each empty node: {' → '.join(_list_stages(plan.reboot))}")
+        yield Remark(f"On each node: evacuate → {' → '.join(_list_stages(plan.reboot))}")
     nodes = [*(turn.node for turn in plan.turns), *plan.later]
     if disabled := [node for node in nodes if plan.reboot.command and plan.reboot.starts_on(node)]:
         yield Remark(
-            f"Pacemaker does not start at boot on {all_of(disabled)}, so vmferry starts it"
+            f"Pacemaker does not start at boot on {all_of(disabled)}, so vmferry will start it"
         )
     stops = (each for turn in plan.turns for each in turn.evacuation.also)
     if others := sorted({each.primitive for each in stops if each.kind is ActionKind.STOP}):
@@ -454,14 +458,14 @@ def _list_stages(reboot: RollingReboot) -> Iterator[str]:
         yield f"`{shlex.join(reboot.command)}`"
     if Pause.AFTER in reboot.pauses:
         yield "pause"
-    yield "VMs return"
+    yield "move the VMs back"
 
 
 def _describe_intent(intent: RebootIntent) -> str:
     """Say what the rolling reboot of this journal entry is doing."""
-    return f"rebooting {', '.join(intent.reboot.nodes)} one after the other"
+    return f"rebooting {', '.join(intent.reboot.nodes)} one at a time"
 
 
 ROLLING_REBOOT = OperationSpec(
-    RebootIntent, _describe_intent, f"a rolling reboot has stopped, and `{GO_ON}` resumes it"
+    RebootIntent, _describe_intent, f"a rolling reboot has stopped; resume it with `{GO_ON}`"
 )

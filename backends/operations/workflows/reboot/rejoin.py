@@ -39,7 +39,7 @@ async def rejoin(run: Run, node: str, start: Sequence[Command]) -> None:
     for command in start:
         with suppress(TimedOut):  # systemd goes on, and SBD may delay the start
             await run.on_node(command, Stage.MOVING)
-    report(Progress("", Stage.PROVING, f"waiting until {node} has joined the cluster"))
+    report(Progress("", Stage.PROVING, f"waiting for {node} to join the cluster"))
     with suppress(VmferryError):
         await backend.refresh()  # the last state may be from before the reboot
     missing = "Pacemaker is not running there"
@@ -48,7 +48,7 @@ async def rejoin(run: Run, node: str, start: Sequence[Command]) -> None:
 
 async def wait_for_libvirt(backend: Backend, node: str, report: ProgressCallback) -> None:
     """Wait until libvirt answers on the node. Raises `WorkflowFailed`."""
-    await _wait_for_node(backend, node, has_libvirt, "libvirt does not answer", report)
+    await _wait_for_node(backend, node, has_libvirt, "libvirt is not responding", report)
 
 
 def list_promoted(cluster: Cluster) -> tuple[tuple[str, str], ...]:
@@ -74,7 +74,7 @@ async def wait_for_promotions(
     if not (missing := find_missing()):
         return
     await examine_after_resync(backend, report)
-    report(Progress("", Stage.PROVING, f"waiting for the promotion of {all_of(missing)}"))
+    report(Progress("", Stage.PROVING, f"waiting for {all_of(missing)} to be promoted"))
     end = backend.cluster.taken_at + stretch(JOINS_WITHIN_S)
 
     async def is_wait_over(cluster: Cluster) -> bool:
@@ -82,7 +82,7 @@ async def wait_for_promotions(
         if not (missing := find_missing()):
             return True
         if cluster.taken_at > end:
-            text = f"not promoted again: {all_of(missing)}"
+            text = f"Pacemaker has not promoted {all_of(missing)} again"
             report(Progress("", Stage.PROVING, text, is_note=True))
             return True
         return False
@@ -113,7 +113,7 @@ async def _wait_for_node(
             raise WorkflowFailed(problem, fix=fix)
         if cluster.taken_at - reported_at > _REPORT_EVERY_S:
             reported_at = cluster.taken_at
-            text = f"{problem}; vmferry waits up to {span_text(stretch(JOINS_WITHIN_S))}"
+            text = f"{problem}; waiting up to {span_text(stretch(JOINS_WITHIN_S))}"
             report(Progress("", Stage.PROVING, text))
         return False
 

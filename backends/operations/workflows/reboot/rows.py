@@ -16,11 +16,11 @@ _TWICE = "and again when it returns"
 def list_node_rows(plan: RollingRebootPlan) -> Iterator[NodeRow]:
     """Yield the overview's row for each node that is left out, is rebooted, or is planned later."""
     for node, why in plan.left_out.items():
-        yield NodeRow(node, f"is left out ({why})", is_warning=True)
+        yield NodeRow(node, f"is skipped ({why})", is_warning=True)
     for turn in plan.turns:
         yield NodeRow(turn.node, "")
     for node in plan.later:
-        yield NodeRow(node, "is planned just before it is emptied")
+        yield NodeRow(node, "will be planned just before it is evacuated")
 
 
 def list_downtimes(plan: RollingRebootPlan) -> Iterator[Row]:

@@ -142,7 +142,7 @@ async def run_rolling_reboot(
         raise Refused("no node can be rebooted")
     if find_unfinished_reboot(run.journal, run.cluster) is not None:
         raise Refused(
-            "an earlier rolling reboot has not ended", fix=f"`{GO_ON}`, or `{GIVE_UP}` first"
+            "an earlier rolling reboot has not finished", fix=f"run `{GO_ON}` or `{GIVE_UP}` first"
         )
     await run.require_permission(plan.commands)
     with run.begin(RebootIntent(reboot=plan.reboot)) as part:
@@ -179,7 +179,7 @@ async def end_rolling_reboot(run: Run) -> None:
     await unprotect(run)
     await _remove_marks(run)
     run.entry.close("given up")
-    text = f"the rolling reboot has ended; {describe_progress(run.cluster, run.entry)}"
+    text = f"the rolling reboot was abandoned; {describe_progress(run.cluster, run.entry)}"
     off = list_off(run.cluster, read_reboot(run.entry), run.entry.notes)
     run.report(Progress("", Stage.DONE, text, partial=bool(off)))
 
@@ -240,8 +240,9 @@ class _Round:
                 if pause is not None:
                     self._say_paused(node, pause)
                     return
-                how = "rebooted, and back in service" if self._reboot.command else "back in service"
-                self._report(Progress("", Stage.DONE, f"{node} is {how}", turn=TurnStep(node)))
+                how = "has rebooted and is" if self._reboot.command else "is"
+                text = f"{node} {how} back in service"
+                self._report(Progress("", Stage.DONE, text, turn=TurnStep(node)))
             node = None
             await unprotect(self._run)
             self._entry.close("done")
@@ -283,7 +284,7 @@ class _Round:
         if node and find_update_mark(self._entry.notes, node) is Mark.UPDATE_FAILED:
             steps.append(AFTER_FAILED_UPDATE)
         else:
-            steps.append(f"`{GO_ON}` resumes it, `{GIVE_UP}` abandons it")
+            steps.append(f"run `{GO_ON}` to resume, or `{GIVE_UP}` to abandon it")
         return "; then ".join(steps)
 
     def _say_paused(self, node: str, pause: Pause) -> None:
@@ -291,7 +292,7 @@ class _Round:
         state = _PAUSED[pause].format(node)
         if off := list_off(self._backend.cluster, self._reboot, self._entry.notes):
             state += f", and {name_with_verb(off)} OFF"
-        self._report(Progress("", Stage.DONE, f"paused: {state}. `{GO_ON}` resumes it"))
+        self._report(Progress("", Stage.DONE, f"paused: {state}. To resume, run `{GO_ON}`"))
 
     def _say_step(self, text: str, step: TurnStep) -> None:
         """Report the step that begins on a node, such as its evacuation or reboot."""
@@ -312,7 +313,7 @@ class _Round:
         await backend.refresh()
         for node in backend.cluster.nodes:
             if node.rolling_reboot not in (None, mark):
-                raise Refused(f"another rolling reboot is under way: {node.rolling_reboot}")
+                raise Refused(f"another rolling reboot is in progress: {node.rolling_reboot}")
 
     async def _take_turn(self, node: str) -> Pause | None:
         """Evacuate, update and reboot one node, and bring its VMs back, skipping what is done.
@@ -510,7 +511,7 @@ class _Round:
                 stay = Stay(home, why, is_fault=True)
             mark = Mark.KEPT_AWAY if stay.is_fault else Mark.STAYS_AWAY
             self._note(mark, node, stay.why, places=((vm, home),))
-            text = f"{vm} does not return to {home} ({stay.why})"
+            text = f"{vm} will not return to {home} ({stay.why})"
             self._report(Progress("", Stage.MOVING, text, is_note=True))
 
     async def _move_vms(
@@ -529,7 +530,7 @@ class _Round:
             await queue.run(run)
         is_stopped = queue.state.stopped is not None
         if is_stopped and find_due_back(self._backend.cluster, self._entry, node):
-            raise WorkflowFailed("the return of its VMs was stopped")
+            raise WorkflowFailed("moving its VMs back was interrupted")
         skipped = queue.state.having(ItemState.SKIPPED)
         stays = {each.vm: Stay(each.move.node, each.text, is_fault=True) for each in skipped}
         return stays | find_held(self._backend.cluster, {vm: targets[vm] for vm in stays})
@@ -550,6 +551,6 @@ async def _end_standby(run: Run, node: str, restarted: Collection[str]) -> None:
 
 
 _PAUSED = {
-    Pause.BEFORE: "{0} is empty and in standby",
-    Pause.AFTER: "{0} is back, still in standby",
+    Pause.BEFORE: "{0} is evacuated and in standby",
+    Pause.AFTER: "{0} is back, but still in standby",
 }

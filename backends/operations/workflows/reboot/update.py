@@ -66,7 +66,7 @@ class NodeUpdate:
         last = await self._follow()
         if last.exit_status == 0:
             entry.note(Mark.UPDATED, self._log, node=node)
-            self._say(f"{node} is updated")
+            self._say(f"{node} has been updated")
             return
         if last.state is UpdateState.ABSENT:
             # No new attempt: the command to start this one may still be on its way.
@@ -74,7 +74,7 @@ class NodeUpdate:
         entry.note(Mark.UPDATE_FAILED, self._log, node=node)
         what = f"the update exited with {last.exit_status}"
         if last.state is UpdateState.LOST:
-            what = "the update was cut off, and its result is not known"
+            what = "the update was interrupted, and its result is unknown"
         raise WorkflowFailed(
             f"{what}, so vmferry has not rebooted {node}", fix=f"read {self._log} on {node}"
         )
@@ -130,12 +130,12 @@ class NodeUpdate:
             if backend.cluster.taken_at - began > limit_s:
                 why = cite(facts.error or result.said) or "no answer in time"
                 raise WorkflowFailed(
-                    f"it is not known whether the update has ended ({why})",
-                    fix=f"look at the console of {node}, and at {self._log}",
+                    f"cannot tell whether the update has finished ({why})",
+                    fix=f"check the console of {node}, and {self._log}",
                 )
             if not was_silent:
                 was_silent = True
-                self._say(f"{node} does not answer; vmferry waits up to {span_text(limit_s)}")
+                self._say(f"{node} is not responding; waiting up to {span_text(limit_s)}")
             await let_time_pass(backend, _ASK_EVERY_S)
 
     def _report_output(self, reading: UpdateReading) -> None:

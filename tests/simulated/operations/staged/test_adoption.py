@@ -50,7 +50,7 @@ async def propose(context):
         (partial(replace, maintenance=True), "maintenance mode"),
         (partial(with_node, name="bravo", **UNCLEAN), "bravo is unclean"),
         (partial(with_vm, domain="wiki"), "belongs to the VM web1"),
-        (lambda now: with_resources(now, service("wiki")), "a resource wiki already"),
+        (lambda now: with_resources(now, service("wiki")), "named wiki already exists"),
     ],
 )
 async def test_adoption_is_refused_if_the_guest_could_get_two_owners(
@@ -98,9 +98,9 @@ async def test_node_without_libvirt_never_gets_the_guest(backend, context):
 @pytest.mark.parametrize(
     ("facts", "reason"),
     [
-        ({"failed": True}, "do not agree"),
-        ({"nodes": ()}, "do not agree"),
-        ({"history": (PROBE,)}, "has not probed for it on alpha and bravo"),
+        ({"failed": True}, "libvirt disagree"),
+        ({"nodes": ()}, "libvirt disagree"),
+        ({"history": (PROBE,)}, "has not probed the VM on alpha and bravo"),
         (
             {"nodes": (), "history": (*PROBES[:2], replace(PROBE, rc=5, exit_reason="no virsh"))},
             r"probe failed on charlie \(no virsh\) — install",
@@ -123,9 +123,9 @@ async def test_adoption_is_reverted_unless_the_probes_find_the_guest(
 @pytest.mark.parametrize(
     ("change", "reason"),
     [
-        (lambda now: with_records(now, hold("web2", "web1")), "has not ended"),
+        (lambda now: with_records(now, hold("web2", "web1")), "has not finished"),
         (partial(with_vm, state=VMState.STARTING), "starting"),
-        (partial(with_vm, domain=None), "not known"),
+        (partial(with_vm, domain=None), "is unknown"),
         (partial(with_vm, node="bravo", nodes=("bravo",)), "libvirt runs web1 on alpha"),
     ],
 )
@@ -166,9 +166,9 @@ async def test_release_is_refused_if_the_vm_has_changed_since_the_plan(backend, 
 @pytest.mark.parametrize(
     ("facts", "reason"),
     [
-        ({"managed": True, "maintenance": False}, "manage web1 again"),
-        ({"nodes": ("gone",)}, "has not forgotten"),
-        ({"history": (PROBE,)}, "has not forgotten"),
+        ({"managed": True, "maintenance": False}, "web1 back under"),
+        ({"nodes": ("gone",)}, "in its resource history"),
+        ({"history": (PROBE,)}, "in its resource history"),
     ],
 )
 async def test_resource_is_not_deleted_while_pacemaker_would_stop_its_guest(
@@ -183,7 +183,7 @@ async def test_resource_is_not_deleted_while_pacemaker_would_stop_its_guest(
 
 @pytest.mark.parametrize(
     ("node", "domains", "reason"),
-    [("alpha", "", "no longer seen"), ("bravo", "web1", "has got to bravo")],
+    [("alpha", "", "no longer seen"), ("bravo", "web1", "has moved to bravo")],
 )
 async def test_release_fails_if_the_guest_is_not_where_it_was(
     backend, context, node, domains, reason
@@ -228,7 +228,7 @@ async def test_domain_of_another_hypervisor_is_not_released(backend, context):
 @pytest.mark.parametrize(
     ("wishes", "reason"),
     [
-        (Wishes(name="web1"), "a resource web1 already"),
+        (Wishes(name="web1"), "named web1 already exists"),
         (Wishes(definition="/etc/libvirt/vm/web1.xml"), "belongs to web1"),
     ],
 )

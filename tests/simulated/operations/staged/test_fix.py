@@ -101,7 +101,7 @@ async def test_unsafe_is_copied_from_other_vms_only_if_the_disks_are_shared(
 @pytest.mark.parametrize("cluster", [migrating(), with_records(HEALTHY, record("web1"))])
 async def test_temporary_settings_are_not_taken_for_those_of_the_vm(backend, context, cluster):
     backend.show(lambda _: cluster)
-    with pytest.raises(Refused, match="has not ended"):
+    with pytest.raises(Refused, match="has not finished"):
         await propose_fit(context, "web1")
 
 
@@ -135,7 +135,7 @@ def domain(devices="", name="web1"):
             "block job",
         ),
         ("alpha", FILE, ProbeResult(3), "is missing on alpha"),
-        ("bravo", FILE, NO_ANSWER, "not known"),
+        ("bravo", FILE, NO_ANSWER, "cannot tell"),
         ("bravo", FILE, ProbeResult(0, "garbage"), "not a definition of web1"),
         ("bravo", FILE, domain(name="other"), "not a definition of web1"),
         ("bravo", FILE, domain("<!-- \N{REPLACEMENT CHARACTER} -->"), "UTF-8"),

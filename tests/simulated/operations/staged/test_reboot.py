@@ -105,12 +105,12 @@ async def test_node_without_a_boot_id_is_not_rebooted(backend, journal):
 @pytest.mark.parametrize(
     ("answer", "reason"),
     [
-        (NO_ANSWER, "not known"),
-        (ProbeResult(0), "not known"),
-        (ProbeResult(1, "1 systemd /sbin/init"), "not known"),
+        (NO_ANSWER, "cannot tell"),
+        (ProbeResult(0), "cannot tell"),
+        (ProbeResult(1, "1 systemd /sbin/init"), "cannot tell"),
         (ProbeResult(0, "1 init\n9 qemu-kvm qemu-kvm -name guest=scratch,debug"), "scratch"),
-        (ProbeResult(0, "900 -bash"), "not known"),
-        (ProbeResult(0, "1 init\n800 /usr/sbin/xenstored"), "not known"),
+        (ProbeResult(0, "900 -bash"), "cannot tell"),
+        (ProbeResult(0, "1 init\n800 /usr/sbin/xenstored"), "cannot tell"),
     ],
 )
 async def test_only_a_whole_list_of_processes_proves_a_node_empty(backend, answer, reason):
@@ -141,7 +141,7 @@ async def test_standby_does_not_end_before_libvirt_answers(backend, journal):
     backend.show(
         lambda now: with_node(now, "alpha", **NO_LIBVIRT) if was_rebooted(backend) else now
     )
-    with pytest.raises(WorkflowFailed, match="libvirt does not answer"):
+    with pytest.raises(WorkflowFailed, match="libvirt is not responding"):
         await carry_out(rolling_reboot, backend, planned, journal)
     assert backend.cluster.node("alpha").standby
 

@@ -230,7 +230,7 @@ async def test_guest_that_is_started_by_hand_meanwhile_keeps_its_node(backend, c
     backend.before_sending(
         STOP_STORAGE, lambda: start_by_hand(backend.world.state, "scratch", "bravo")
     )
-    with pytest.raises(WorkflowFailed, match="scratch runs on bravo"):
+    with pytest.raises(WorkflowFailed, match="scratch is running on bravo"):
         await shut_down(context)
     assert has_pacemaker_everywhere(backend)
 

@@ -293,7 +293,7 @@ async def test_outcome_names_the_harm_that_others_have_done(backend, context):
     backend.before_sending("stop the VMs", lambda: backend.world.state.fencing.append(fencing))
     backend.answers["bravo", "destroyed domains"] = ProbeResult(0, "web2\n")
     outcome = await shut_down(context, Depth.GUESTS)
-    assert outcome.forced == ["web2"] and "charlie was fenced meanwhile" in outcome.steps
+    assert outcome.forced == ["web2"] and "charlie was fenced during the shutdown" in outcome.steps
 
 
 async def test_storage_that_stays_active_is_no_success(backend, context):

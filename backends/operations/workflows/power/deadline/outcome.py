@@ -33,13 +33,13 @@ class Outcome:
         if self.still_running:
             parts.append(f"{all_of(self.still_running)} did not stop")
         if self.doubtful_nodes:
-            parts.append(f"it is not known whether guests run on {all_of(self.doubtful_nodes)}")
-        where = " on the nodes that answer" if self.silent_nodes else ""
+            parts.append(f"guests may still be running on {all_of(self.doubtful_nodes)}")
+        where = " on the nodes that responded" if self.silent_nodes else ""
         if not self.still_running:
             parts.append(f"all guests have stopped{where}")
         if self.forced:
             parts.append(f"{all_of(self.forced)} had to be forced off")
         if self.silent_nodes:
-            parts.append(f"{all_of(self.silent_nodes)} did not answer")
+            parts.append(f"{all_of(self.silent_nodes)} did not respond")
         parts += self.steps
         return "; ".join(parts)

@@ -35,7 +35,7 @@ async def propose_in_time(
     )
     running = tuple(row.vm for row in rows)
     force_s = Clock(within_s, None).times.force_s
-    forcing = f"all guests shut down, and are forced off after {span_text(force_s)}"
+    forcing = f"all guests shut down, or are forced off after {span_text(force_s)}"
     draft = draft_shutdown(context, ShutdownPlan(options, serves_storage=False))
     proposal = replace(
         draft,
@@ -73,6 +73,6 @@ async def propose_in_time(
 
     limit_s = _ATTENDED_PLAN_S if options.began is None else min(_UNATTENDED_PLAN_S, within_s / 40)
     if failure := await attempt(add_plan(), limit_s):
-        unknown = f"what is in the way ({failure}); the shutdown does not wait for that"
+        unknown = f"whether there are obstacles ({failure}); the shutdown continues anyway"
         return replace(proposal, briefing=replace(proposal.briefing, not_checked=(unknown,)))
     return proposal

@@ -22,7 +22,7 @@ from backends.pacemaker.cib.vm_settings import own_operation
 
 _MARGIN_S = 8
 """Includes the 5 s that the agent keeps for itself."""
-_PURPOSE = "give their guests all the time, and let no failure fence a node"
+_PURPOSE = "extend the stop timeouts, and keep a failed stop from fencing a node"
 
 
 class StopRules(Struct, frozen=True):

@@ -76,7 +76,7 @@ class TimedShutdown:
             has_finished = await self._stop_pacemaker()
         fencings = list_new_fencings(self._first.fencing, self._run.cluster.fencing)
         for name in sorted({each.node for each in fencings if each.status == "success"}):
-            outcome.steps.append(f"{name} was fenced meanwhile")
+            outcome.steps.append(f"{name} was fenced during the shutdown")
         if depth is Depth.NODES:
             has_finished = await self._power_off(has_pacemaker=not has_finished)
         outcome.has_finished = has_finished
@@ -324,7 +324,7 @@ class TimedShutdown:
         failures: dict[str, str] = {}
         for number, group in enumerate(groups):
             if own in group:
-                self._note(f"{self._outcome}; vmferry ends with {own}")
+                self._note(f"{self._outcome}; vmferry will exit when {own} powers off")
             # One share is left for the last node to go down in.
             share_s = max(_LEAST_S, clock.left_s(clock.times.end_s) / (len(groups) - number + 1))
             steps = (attempt(self._power_off_node(name, words), share_s) for name in group)

@@ -114,7 +114,7 @@ def _sort_guests(
                 # It may belong to one of them, and would then be started twice afterwards.
                 guests |= dict.fromkeys(unnamed, node)
             else:
-                text = f"{domain} runs on {node} without a resource"
+                text = f"{domain} is running on {node} without a Pacemaker resource"
                 obstacles.append(Obstacle(Kind.GUEST_WITHOUT_RESOURCE, text, (domain,), (node,)))
     return guests, obstacles
 
@@ -168,7 +168,7 @@ def _find_storage_servers(answers: Mapping[str, Facts]) -> Iterator[Obstacle]:
     for storage, nodes in nodes_by_storage.items():
         yield _describe_server(storage, tuple(dict.fromkeys(nodes)))
     for node in unknown:
-        text = f"it is not known whether {node} serves storage, since `ps` fails"
+        text = f"cannot tell whether {node} serves storage, because `ps` failed"
         yield Obstacle(Kind.STORAGE_SERVER, text, nodes=(node,))
 
 
@@ -195,13 +195,13 @@ def _describe_silence(facts: Facts) -> Obstacle:
         kind = Kind.SILENT_NODE
     else:
         kind = Kind.UNKNOWN_GUESTS
-    text = f"it is not known what runs on {facts.node} ({facts.error or 'no answer'})"
+    text = f"cannot tell what is running on {facts.node} ({facts.error or 'no response'})"
     return Obstacle(kind, text, nodes=(facts.node,))
 
 
 def _describe_server(storage: str, nodes: tuple[str, ...]) -> Obstacle:
     """Return the obstacle for storage, such as Ceph, that these nodes serve."""
-    why = "its shutdown needs steps that vmferry does not know"
+    why = "vmferry does not know how to shut it down"
     return Obstacle(Kind.STORAGE_SERVER, f"{storage} runs on {all_of(nodes)}, and {why}", (), nodes)
 
 

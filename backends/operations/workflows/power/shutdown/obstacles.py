@@ -27,7 +27,7 @@ class EarlyEnd(IntEnum):
 
     @property
     def text(self) -> str:
-        """The words for where the shutdown ends, such as "after the guests"."""
+        """The words for where the shutdown ends, such as "after stopping the guests"."""
         return _TEXTS[self]
 
 
@@ -38,12 +38,12 @@ _REACHED = {
     EarlyEnd.AFTER_PACEMAKER: Depth.PACEMAKER,
 }
 _TEXTS = {
-    EarlyEnd.REFUSED: "before the guests",
-    EarlyEnd.AMONG_GUESTS: "before the storage",
-    EarlyEnd.AFTER_GUESTS: "after the guests",
-    EarlyEnd.AMONG_STORAGE: "part-way through the storage",
-    EarlyEnd.AFTER_STORAGE: "after the storage",
-    EarlyEnd.AFTER_PACEMAKER: "after Pacemaker",
+    EarlyEnd.REFUSED: "before stopping the guests",
+    EarlyEnd.AMONG_GUESTS: "before stopping the storage",
+    EarlyEnd.AFTER_GUESTS: "after stopping the guests",
+    EarlyEnd.AMONG_STORAGE: "while stopping the storage",
+    EarlyEnd.AFTER_STORAGE: "after stopping the storage",
+    EarlyEnd.AFTER_PACEMAKER: "after stopping Pacemaker",
 }
 
 

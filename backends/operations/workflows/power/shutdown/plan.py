@@ -91,7 +91,7 @@ def describe_unhandled(plan: ShutdownPlan) -> Iterator[Remark]:
     end = plan.early_end
     texts = [each.text for each in sorted(plan.unhandled, key=lambda each: each.end)]
     if end is not None:
-        texts[0] += f". The shutdown will end {end.text}"
+        texts[0] += f". The shutdown will end early, {end.text}"
     return (Remark(text, Level.HARM) for text in texts)
 
 
@@ -102,16 +102,16 @@ def describe_steps(
     off."""
     depth = plan.attempts
     if has_guests:
-        yield "the guests shut down in the order of their constraints, and none migrates"
+        yield "the guests shut down in the order set by their constraints; nothing is migrated"
     can_stop = plan.can_write and not cluster.maintenance
     staying = plan.list_names(Kind.UNSTOPPABLE_RESOURCE)
     services = [name for name in list_active_services(cluster) if name not in staying]
     if depth >= Depth.STORAGE and services and can_stop:
-        yield f"once no guest runs, Pacemaker stops {some_of(services)}"
+        yield f"once all guests are off, Pacemaker stops {some_of(services)}"
     if depth >= Depth.PACEMAKER:
-        yield "Pacemaker stops on all nodes, and then corosync"
+        yield "vmferry stops Pacemaker on all nodes, and then corosync"
         if plan.disables_pacemaker and any(each.was_enabled for each in survey.nodes):
-            yield "Pacemaker is disabled at boot until the start, so that no late node is fenced"
+            yield "Pacemaker is disabled at boot until start-cluster, so no slow node is fenced"
     if order:
         yield f"vmferry powers off {all_of(order)}"
 
@@ -125,12 +125,12 @@ def describe_time(plan: ShutdownPlan) -> Iterator[str]:
     if within_s is None:
         is_part = 0 < duration.guests_s < plan.longest_s
         share = f", including {guests} for the guests" if is_part else ""
-        yield f"by the stop timeouts, it may take {total}{share}"
+        yield f"based on the stop timeouts, this may take {total}{share}"
     elif duration.guests_s and duration.fits(within_s):
         force = span_text(make_timetable(within_s).force_s)
-        yield f"it ends within {total}; the guests may need {guests}, and get {force}"
+        yield f"the shutdown takes at most {total}; the guests may need {guests}, and get {force}"
     else:
-        yield f"it ends within {total}"
+        yield f"the shutdown takes at most {total}"
 
 
 def list_warnings(cluster: Cluster, plan: ShutdownPlan, stopped: Sequence[str]) -> Iterator[str]:
@@ -150,4 +150,4 @@ def list_warnings(cluster: Cluster, plan: ShutdownPlan, stopped: Sequence[str]) 
     if within_s is not None and plan.duration is not None:
         ask_all_s = make_timetable(within_s).ask_all_s
         if plan.duration.last_turn_s > ask_all_s:
-            yield f"guests that still wait after {span_text(ask_all_s)} shut down out of order"
+            yield f"guests still waiting after {span_text(ask_all_s)} are shut down out of order"

@@ -27,7 +27,7 @@ def why_cannot_begin(cluster: Cluster, depth: Depth, *, has_writes: bool) -> Obs
         return Obstacle(Kind.UNREADABLE_MARKS, why)
     silence = cluster.stale_pacemaker()
     if silence is not None and (has_writes or not cluster.shutdown):
-        text = f"Pacemaker does not answer on any node ({silence.reason})"
+        text = f"Pacemaker is not responding on any node ({silence.reason})"
         return Obstacle(Kind.NO_PACEMAKER, text)
     # In maintenance mode, the running VMs are unmanaged, and so there is no write for them.
     active = list_active_vms(cluster)

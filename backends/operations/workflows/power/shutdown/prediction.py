@@ -22,7 +22,7 @@ from backends.operations.workflows.power.shutdown.options import ShutdownOptions
 _DLM_AGENTS = (":controld", ":Filesystem", ":lvmlockd", ":clvm", ":LVM-activate")
 """Their stop may release a lockspace."""
 _THROUGH_LIBVIRT = "vmferry shuts the guests down through libvirt"
-_GOES_ON = "the shutdown goes on regardless"
+_GOES_ON = "the shutdown continues anyway"
 _HANDLING = {
     Kind.NO_PACEMAKER: _THROUGH_LIBVIRT,
     Kind.MAINTENANCE_MODE: _THROUGH_LIBVIRT,
@@ -30,8 +30,8 @@ _HANDLING = {
     Kind.UNSTOPPABLE_VM: "vmferry uses libvirt instead",
     Kind.GUEST_WITHOUT_RESOURCE: "vmferry shuts it down through libvirt",
     Kind.SANLOCK: "vmferry leaves the lockspace first",
-    Kind.MIGRATION: "vmferry aborts that",
-    Kind.UPDATE: "the node is powered off regardless",
+    Kind.MIGRATION: "vmferry aborts the migration",
+    Kind.UPDATE: "the node is powered off anyway",
 }
 _BEYOND_HELP = (Kind.NO_LOGIN, Kind.SILENT_NODE, Kind.NOT_PERMITTED, Kind.TOO_LITTLE_TIME)
 
@@ -60,8 +60,8 @@ def _list_handled(cluster: Cluster, survey: Survey, options: ShutdownOptions) ->
     """Yield the obstacles that any shutdown deals with by itself: running migrations, paused
     guests, and absent nodes."""
     if names := tuple(each.vm for each in cluster.migrations):
-        text = f"the migration of {some_of(names)} is running"
-        yield Obstacle(Kind.MIGRATION, text, names, handling="the shutdown waits for its end")
+        text = f"the migration of {some_of(names)} is in progress"
+        yield Obstacle(Kind.MIGRATION, text, names, handling="the shutdown waits for it to finish")
     for vm in filter(stays_paused, cluster.vms):
         if options.within_s is None and edits.why_unstoppable(cluster, vm):
             continue  # It is left as it is.
@@ -70,9 +70,9 @@ def _list_handled(cluster: Cluster, survey: Survey, options: ShutdownOptions) ->
             handling = "vmferry resumes it first, so that it can shut down"
         yield Obstacle(Kind.PAUSED_GUEST, f"{vm.id} {state_text(vm)}", (vm.id,), vm.nodes, handling)
     for node in survey.absent:
-        text = f"{node} does not answer"
+        text = f"{node} is not responding"
         if survey.nodes:
-            yield Obstacle(Kind.ABSENT_NODE, text, nodes=(node,), handling="it is left out")
+            yield Obstacle(Kind.ABSENT_NODE, text, nodes=(node,), handling="the shutdown skips it")
         else:
             yield Obstacle(Kind.SILENT_NODE, text, nodes=(node,))
 
@@ -86,7 +86,7 @@ def list_blocked(
     named = {name for each in known if each.kind in kinds for name in each.names}
     blocked = {e.primitive for e in actions if e.kind is ActionKind.STOP and e.is_blocked} - named
     vms = set(filter(cluster.vm, blocked))
-    why = "it waits for something that does not stop"
+    why = "something else has to stop first, and will not"
     obstacles = []
     for kind, names in ((Kind.UNSTOPPABLE_VM, vms), (Kind.UNSTOPPABLE_RESOURCE, blocked - vms)):
         if names:

@@ -40,7 +40,7 @@ from backends.operations.workflows.power.shutdown.run import OVERTAKEN, shut_dow
 
 ShutdownProposal = Proposal[ShutdownPlan]
 _STEPS_AS_NEEDED = (
-    "until each guest is off, its stop gets all the time there is, and on-fail=block",
+    "until each guest is off, its stop operation gets all the available time, and on-fail=block",
     "besides the commands below, vmferry uses virsh on any guest that needs it",
 )
 
@@ -95,7 +95,7 @@ async def _propose(context: Context, options: ShutdownOptions) -> ShutdownPropos
     steps = describe_steps(cluster, survey, plan, order, has_guests=bool(stopped))
     warnings = [*list_warnings(cluster, plan, stopped)]
     if own is not None:
-        warnings.append(f"vmferry runs on {own}, and will end when it powers that node off last")
+        warnings.append(f"vmferry runs on {own}, so it will power that node off last, and exit")
     draft = replace(
         draft,
         plan=plan,

@@ -38,7 +38,7 @@ from backends.operations.workflows.power.shutdown.preconditions import (
     why_harmful,
 )
 
-OVERTAKEN = "another shutdown may be ahead of this one; if the nodes stay on, repeat the shutdown"
+OVERTAKEN = "another shutdown may already be running; if the nodes stay on, repeat the shutdown"
 """The advice if Pacemaker ends meanwhile. Starting it, as is usual, could fence a node."""
 _KIND = "shutdown-cluster"
 _IDLE_S = 30.0
@@ -61,7 +61,7 @@ async def shut_down_carefully(
         raise WorkflowFailed(
             shutdown.describe_failure(error),
             fix=f"{error.fix or 'resolve that'}, then repeat the shutdown; "
-            f"`{START_CLUSTER}` reverts it",
+            f"to revert it, run `{START_CLUSTER}`",
         ) from error
 
 
@@ -86,16 +86,16 @@ class _Shutdown:
 
     def describe_failure(self, error: VmferryError) -> str:
         """Say how far the shutdown has got, why it has ended, and what harm was done."""
-        what = with_reason(f"the shutdown has ended early, {self._progress.text}", error.text)
+        what = with_reason(f"the shutdown ended early, {self._progress.text}", error.text)
         return "; ".join((what, *self._list_harm()))
 
     def _list_harm(self) -> list[str]:
         """Return a clause for each node that was fenced, and one for the guests forced off."""
         new = list_new_fencings(self._before.fencing, self._run.cluster.fencing)
         fenced = sorted({each.node for each in new if each.status == "success"})
-        harm = [f"{name} was fenced meanwhile" for name in fenced]
+        harm = [f"{name} was fenced during the shutdown" for name in fenced]
         if self._forced:
-            harm.append(f"the power of {all_of(self._forced)} was cut without a clean shutdown")
+            harm.append(f"{all_of(self._forced)} had to be forced off, without a clean shutdown")
         return harm
 
     async def carry_out(self) -> None:
@@ -124,10 +124,10 @@ class _Shutdown:
             await self._power_off(names, await list_still_updating(run.backend, survey.updating))
             result += f", and {all_of(names)} {'are' if names[1:] else 'is'} powering off"
         if enabled:
-            result += f"; Pacemaker may start at boot on {all_of(enabled)}, and fence a late node"
+            result += f"; Pacemaker may start at boot on {all_of(enabled)}, and fence a slow node"
         result = "; ".join((result, *self._list_harm()))
-        result += "".join(f"; {name} did not answer" for name in survey.absent)
-        run.say(Stage.DONE, f"{result}. `{START_CLUSTER}` starts the cluster again")
+        result += "".join(f"; {name} did not respond" for name in survey.absent)
+        run.say(Stage.DONE, f"{result}. To start the cluster again, run `{START_CLUSTER}`")
 
     async def _stop_resources(self, run: Run) -> Survey:
         """Stop the guests, then the storage, and save the nodes' state in the CIB, as far as the
@@ -148,7 +148,7 @@ class _Shutdown:
         survey = await _require_no_guests(run)
         _require_none(survey.lockspaces, "unmount or deactivate that on all nodes")
         servers = list_servers(survey, self._options)
-        _require_none(servers, "follow the storage's manual, add --storage-prepared")
+        _require_none(servers, "prepare the storage as its manual says, add --storage-prepared")
         self._progress = EarlyEnd.AFTER_STORAGE
         if depth >= Depth.PACEMAKER:
             for command in edits.mark_nodes(run.cluster, survey.nodes, owner, until=self._until):
@@ -190,13 +190,16 @@ class _Shutdown:
         failures: list[str] = []
         for group in groups:
             if own in group:
-                last = f"vmferry ends with {own}. `{START_CLUSTER}` starts the cluster again"
+                last = (
+                    f"vmferry will exit when {own} powers off. "
+                    f"To start the cluster again, run `{START_CLUSTER}`"
+                )
                 run.say(Stage.CHANGING, "; ".join((*failures, *spared, *self._list_harm(), last)))
             steps = (nodes.power_off(run, name, command, waits=name != own) for name in group)
             failures += filter(None, await asyncio.gather(*steps))
         if failures:
             _require_none([*failures, *spared], "check the command that powers a node off")
-        _require_none(spared, "wait until the update has ended")
+        _require_none(spared, "wait for the update to finish")
 
 
 async def _require_harmless(run: Run, write: Callable[[Cluster], edits.Write]) -> None:
@@ -239,9 +242,9 @@ def _is_unstoppable_vm(cluster: Cluster, name: str) -> bool:
 async def _require_no_guests(run: Run) -> Survey:
     """Survey the nodes, and raise `WorkflowFailed` unless it is certain that no guest runs."""
     survey = await survey_nodes(run.backend)
-    known = (f"{vm} still runs on {node}" for vm, node in survey.guests.items())
-    _require_none([*known, *survey.other_guests], "make sure that no guest runs there")
-    _require_none([] if survey.nodes else ["no node answers"], "check the network")
+    known = (f"{vm} is still running on {node}" for vm, node in survey.guests.items())
+    _require_none([*known, *survey.other_guests], "make sure that no guest is running there")
+    _require_none([] if survey.nodes else ["no node is responding"], "check the network")
     _require_still_stopped(run.cluster)
     return survey
 
@@ -249,7 +252,7 @@ async def _require_no_guests(run: Run) -> Survey:
 def _require_still_stopped(cluster: Cluster) -> None:
     """Raise `WorkflowFailed` if a VM has been enabled again."""
     if enabled := [vm.id for vm in cluster.vms if not vm.is_disabled]:
-        raise WorkflowFailed(f"somebody has enabled {some_of(enabled)} meanwhile")
+        raise WorkflowFailed(f"someone enabled {some_of(enabled)} during the shutdown")
 
 
 def _require_none(obstacles: Sequence[Obstacle | str], fix: str) -> None:

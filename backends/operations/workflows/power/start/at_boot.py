@@ -23,9 +23,9 @@ def why_needless(cluster: Cluster, own: str | None) -> str | None:
     is_planned = any(not each.stamp.is_resumed for each in marks.resources)
     awaited = [each.node for each in marks.nodes if each.stamp.starts_by_itself]
     if is_planned or not awaited:
-        return f"{marks}, and waits for an operator's `{START_CLUSTER}`"
+        return f"{marks}, and stays down until someone runs `{START_CLUSTER}`"
     if own is not None and own not in awaited:
-        return f"the start after the last shutdown is over for {own}"
+        return f"the automatic start after the last shutdown no longer applies to {own}"
     return None
 
 

@@ -34,5 +34,5 @@ async def find_start_faults(backend: Backend, homes: Mapping[str, str]) -> dict[
         if path in missing.lines:
             faults[vm] = f"{path} is missing on {facts.node}"
         elif not missing.answered and not facts.denied:
-            faults[vm] = f"{facts.node} or its storage does not answer"
+            faults[vm] = f"{facts.node} or its storage is not responding"
     return faults

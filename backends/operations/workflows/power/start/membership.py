@@ -98,7 +98,7 @@ class NodeStart:
         if len(names) > 1 and readiness.list_outside(run.cluster, names):
             await nodes.wait_for(run, find, run.backend.limit_s(_MEMBERSHIP_WITHIN_S))
         if None in views:
-            text = "not checked: whether corosync connects all nodes, since one does not answer"
+            text = "cannot tell whether corosync connects all nodes, because one is not responding"
             run.say(Stage.FOLLOWING, text, is_note=True)
         return len(views - {None}) > 1
 
@@ -132,7 +132,7 @@ class NodeStart:
             self._require_current()
             due = [command for command in each if command.node in self.names]
             failed = await nodes.try_round(self._run, due)
-            self._leave_out(failed, "the cluster services do not start")
+            self._leave_out(failed, "the cluster services did not start")
 
     async def start_available(self) -> None:
         """Start Pacemaker on the nodes that return in time. Raises `WorkflowFailed` unless they
@@ -144,25 +144,25 @@ class NodeStart:
         self._earlier_fencings = readiness.count_fencings(run.cluster)
         silent = [name for name in self._list_outside() if answers[name] is None]
         if at_boot.are_too_few(run.cluster, silent):
-            what = f"too few nodes answer for quorum without {all_of(silent)}"
+            what = f"too few nodes are responding to reach quorum without {all_of(silent)}"
             raise WorkflowFailed(what, fix="check the power and the network there")
-        self._leave_out(silent, "no answer")
+        self._leave_out(silent, "not responding")
         barred = [n for n in self._list_outside() if not at_boot.may_join(run.cluster, n, answers)]
         self.names = [name for name in self.names if name not in barred]
         remote, corosync, pacemaker = nodes.plan_start(run.cluster, self._list_outside())
         await self._try_rounds(remote, corosync)
         if await self._wait_for_corosync():
-            text = "going on although corosync does not connect all nodes"
+            text = "continuing although corosync does not connect all nodes"
             run.say(Stage.FOLLOWING, text, is_note=True)
         await self._try_rounds(pacemaker)
         await self._wait_for_members()
         require_quorum(run.cluster)
         members = list_members(run.cluster)  # a remote node joins with its resource
-        self._leave_out([n for n in self._list_outside() if n in members], "not joined in time")
+        self._leave_out([n for n in self._list_outside() if n in members], "did not join in time")
         # Where Pacemaker is enabled, it has started without vmferry.
         self.names += barred
         outside = readiness.list_outside(run.cluster, barred)
-        self._leave_out(outside, "it was not the shutdown that stopped Pacemaker there")
+        self._leave_out(outside, "Pacemaker was stopped there, but not by the shutdown")
 
     def admit_latecomers(self) -> list[str]:
         """Include the nodes in the start again that were left out but have joined the cluster
@@ -216,7 +216,7 @@ class NodeStart:
         if names:
             self.names = [name for name in self.names if name not in names]
             self.left_out += names
-            text = f"going on without {all_of(names)} ({why})"
+            text = f"continuing without {all_of(names)} ({why})"
             self._run.say(Stage.FOLLOWING, text, is_note=True)
 
     def _list_outside(self) -> list[str]:
@@ -292,7 +292,7 @@ async def require_no_missed_shutdown(backend: Backend) -> None:
     rejoining node would stop them."""
     if node := await backend.find_missed_shutdown():
         raise Refused(
-            f"VMs run on a node that has missed the shutdown, and the newer CIB of {node} would "
-            "stop them as soon as Pacemaker starts there",
-            fix="run `vmferry shutdown-cluster` when the VMs may stop",
+            f"VMs are running on a node that missed the shutdown, and the newer CIB of {node} "
+            "would stop them as soon as Pacemaker starts there",
+            fix="run `vmferry shutdown-cluster` when the VMs can be shut down",
         )

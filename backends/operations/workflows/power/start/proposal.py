@@ -159,7 +159,7 @@ def _explain_displacement(plan: StartPlan, home: str, target: str | None) -> str
     """Say why a VM does not start on its earlier node. The text is empty if it does."""
     if target == home:
         return ""
-    state = "is not waited for" if home in plan.options.without else "cannot run VMs now"
+    state = "is excluded by --without" if home in plan.options.without else "cannot run VMs now"
     choice = "" if target else ", so Pacemaker will choose the node"
     return f"{home} {state}{choice}"
 
@@ -171,15 +171,15 @@ def _describe_steps(cluster: Cluster, plan: StartPlan) -> Iterator[str]:
         yield f"vmferry waits for {all_of(outside)}, and then starts Pacemaker there"
         if plan.options.is_at_boot:
             limit = span_text(plan.options.wait_s)
-            yield f"after {limit}, it goes on without a missing node, which Pacemaker fences"
+            yield f"after {limit}, vmferry continues without missing nodes, which Pacemaker fences"
     if nodes.plan_enabling(cluster, plan.nodes):
         yield "Pacemaker is enabled at boot again"
     if services := [name for name in edits.list_disabled(cluster) if not cluster.vm(name)]:
         yield f"Pacemaker starts {some_of(services)} before the VMs"
     if list_due(cluster, plan):
-        yield f"the VMs start where they ran, {plan.options.at_once} at a time"
+        yield f"the VMs start on the nodes where they last ran, {plan.options.at_once} at a time"
     if domains := [name for name, _ in list_domains(cluster, plan.nodes)]:
-        yield f"libvirt starts the guests without a resource ({some_of(domains)})"
+        yield f"libvirt starts the guests that have no Pacemaker resource ({some_of(domains)})"
 
 
 def _list_warnings(cluster: Cluster, plan: StartPlan) -> Iterator[str]:

@@ -138,7 +138,7 @@ class _Start:
             return
 
         if _NO_ROOM in by_reason:
-            fix = "make room, or accept that a node is overfilled"
+            fix = "free some memory, or confirm that a node may be overfilled"
         elif pending := find_pending(run.cluster):
             fix = membership.format_steps(pending)
         elif left:
@@ -171,7 +171,7 @@ class _Start:
         await run.until(is_calm, within_s=_CALM_WITHIN_S, idle=True)
         self._require_no_new_shutdown()
         if edits.list_homes(run.cluster).keys() - {*self._plan.homes, *self._plan.reserved}:
-            raise WorkflowFailed("the cluster remembers more VMs than the plan has shown")
+            raise WorkflowFailed("the shutdown has recorded more VMs than the plan showed")
         boots = [*filter(None, (await read_boot_ids(self._backend, names)).values())]
         await self._change(partial(edits.note_start, boots, self._plan.reserved))
         self._has_resumed = True
@@ -216,7 +216,7 @@ class _Start:
         membership.require_quorum(run.cluster)
         self._late = readiness.list_inactive_services(run.cluster, self._needs, self._without)
         if missing := await self._find_missing_services():
-            run.say(Stage.FOLLOWING, f"going on without {some_of(missing)}", is_note=True)
+            run.say(Stage.FOLLOWING, f"continuing without {some_of(missing)}", is_note=True)
 
     async def _start_domains(self) -> dict[str, str]:
         """Start the guests without a resource. Return those that stay off, with the reasons."""
@@ -329,11 +329,11 @@ class _Start:
         own = (m for m in cluster.shutdown.resources if m.resource not in self._plan.reserved)
         is_renewed = self._has_resumed and not all(each.stamp.is_resumed for each in own)
         if is_renewed or list_shutdowns(cluster) - self._plan.shutdowns:
-            raise WorkflowFailed("a newer shutdown has begun", fix="let it end")
+            raise WorkflowFailed("a newer shutdown has begun", fix="wait for it to finish")
         if self._options.is_at_boot and SHUTDOWN_RUN in (cluster.power_runs or ()):
-            raise WorkflowFailed("the shutdown is still running", fix="let it end")
+            raise WorkflowFailed("the shutdown is still running", fix="wait for it to finish")
         if self._started and self._started <= edits.list_disabled(cluster).keys():
-            raise WorkflowFailed("somebody has stopped the VMs again")
+            raise WorkflowFailed("someone has stopped the VMs again")
 
     async def _change_nodes(
         self, write: Callable[[Collection[str], Cluster], list[Command]], names: Sequence[str]

@@ -22,7 +22,7 @@ async def start_domain(run: Run, domain: str, node: str) -> str | None:
         return None
     silent = [e.name for e in hosts if e.name in census.gaps and e.state is not NodeState.OFFLINE]
     if silent:
-        return f"it is not known whether it runs on {all_of(silent)}"
+        return f"cannot tell whether it is already running on {all_of(silent)}"
     try:
         await run.on_node(guest_commands.start_domain(domain, node), Stage.CHANGING)
     except VmferryError as error:
