@@ -233,7 +233,7 @@ async def resume(backend: Backend, entry: JournalEntry, report: ProgressCallback
                 Progress(
                     vm,
                     Stage.DONE,
-                    f"{vm}: no command had been sent, so there is nothing left to do",
+                    f"{vm}: no command had been sent, so nothing is left to do",
                 )
             )
         else:
