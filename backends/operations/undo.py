@@ -191,7 +191,7 @@ def _is_among(constraint: Constraint, moves: Collection[tuple[str, str]]) -> boo
 def _describe_location(cluster: Cluster, name: str) -> str:
     """Say on which node the VM is now, or that it is not running."""
     vm = cluster.vm(name)
-    return f"{name} is now on {vm.node}" if vm and vm.node else f"{name} is no longer running"
+    return f"{name} is on {vm.node} now" if vm and vm.node else f"{name} is no longer running"
 
 
 def rest_of_undo(journal: Journal, cluster: Cluster, at: float | None) -> str | None:
