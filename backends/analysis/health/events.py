@@ -11,7 +11,17 @@ from msgspec import Struct
 from backends.analysis.constraints import is_move_constraint
 from backends.analysis.op_history import last_operation
 from backends.analysis.states import describe_silence, node_state_text, state_text
-from backends.model.cluster import VM, Author, Cluster, Failure, Migration, Node, NodeState, VMState
+from backends.model.cluster import (
+    VM,
+    Author,
+    Cluster,
+    Failure,
+    Migration,
+    Node,
+    NodeState,
+    Phase,
+    VMState,
+)
 from backends.model.failures import cite
 from backends.model.fencings import list_new_fencings
 from backends.model.timeline import Severity
@@ -217,7 +227,7 @@ def _of_migration(before: Migration | None, after: Migration | None, vm: VM) -> 
             after.target,
         )
     elif after is not None and before is not None and after.phase is not before.phase:
-        text = f"{vm.id}: {after.activity}"
+        text = _describe_phase(after)
         yield _Change("migration-phase", Severity.NEUTRAL, text, vm.id, after.target)
     elif before is not None and after is None:
         if vm.node == before.target and vm.state in (VMState.RUNNING, VMState.PAUSED):
@@ -292,3 +302,13 @@ def _standing(vm: VM) -> str:
     if vm.state in (VMState.FAILED, VMState.BLOCKED):
         return f"Pacemaker reports {vm.id} as {vm.state.value}{where}"
     return f"{vm.id} {state_text(vm)}{where}"
+
+
+def _describe_phase(migration: Migration) -> str:
+    """Say in a sentence what a migration is doing now."""
+    vm = migration.vm
+    if migration.phase is Phase.REQUESTED:
+        return f"the migration of {vm} has been requested"
+    if migration.phase is Phase.COPYING and not (migration.total_bytes or migration.preparation):
+        return f"{vm} is migrating"
+    return f"the migration of {vm} is {migration.activity}"
