@@ -264,7 +264,7 @@ async def test_stopped_evacuation_reports_vm_locations_without_failing(
     done = (await running)[-1]
     assert done.stage is Stage.DONE and "stopped by the operator, with" in done.text
     assert (
-        "files on charlie" in done.text
+        "files left on charlie" in done.text
         and "not in standby" in done.text
         and not in_standby(backend, "charlie")
     )

@@ -308,7 +308,7 @@ async def test_a_backend_that_closes_meanwhile_says_that_pacemaker_goes_on(
         await backend.close()
         error = await failure_of(moving)
     assert isinstance(error, WorkflowFailed) and "connection" in str(error)
-    assert "Pacemaker will continue" in (error.fix or "")
+    assert "Pacemaker continues" in (error.fix or "")
     assert "move" in unfinished(journal)
 
 

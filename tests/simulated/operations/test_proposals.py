@@ -298,7 +298,7 @@ def mounts(monkeypatch: pytest.MonkeyPatch) -> list[Resource]:
 async def test_an_evacuation_waits_until_the_storage_has_stopped(mounts, context):
     proposal, reports = await propose_evacuation(context, "charlie"), []
     task = asyncio.create_task(run_proposal(proposal, Consent(), reports.append))
-    await until(lambda: any("the stop of gfs2" in each.text for each in reports), "it waits")
+    await until(lambda: any("waiting for gfs2" in each.text for each in reports), "it waits")
     assert not task.done()
     mounts.clear()
     context.backend.world.state.touch(context.backend.world.guest("web1"))

@@ -394,7 +394,7 @@ def describe_kept(cluster: Cluster, name: str) -> str:
     vm = cluster.vm(name)
     if vm is None or not vm.constraints:
         return f"{name} no longer has a ban or a preference"
-    return f"{name} still has {all_of(each.id for each in vm.constraints)}"
+    return f"{name} keeps {all_of(each.id for each in vm.constraints)}"
 
 
 def list_unfinished(context: Context) -> set[str]:
