@@ -130,7 +130,7 @@ async def test_a_confirmed_reboot_is_carried_out(
     plan = await planned_move(backend, COLD, target, journal)
     assert (plan.migrations.verdicts[0].kind, plan.stakes.stopped) == (VerdictKind.REBOOT, (COLD,))
     reports = await confirm_and_run(plan)
-    assert reports[-1].text == f"{COLD} is on {target} (restarted, as confirmed)"
+    assert reports[-1].text == f"{COLD} is now running on {target} (restarted, as confirmed)"
     assert found(backend, COLD).node == target
     assert found(backend, COLD).constraints == ()
     assert unfinished(journal) == []

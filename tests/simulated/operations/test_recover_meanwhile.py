@@ -118,7 +118,7 @@ async def test_rescue_is_not_resumed_for_a_stable_vm(
     await cut_short(at(Stage.GUARDING), rescue, backend, VM, RescueMode.ABORT, journal)
     assert unfinished(journal) and written(backend) == []
     await until(lambda: place(backend, VM) == target and not backend.cluster.migrations, "there")
-    assert "nothing left to do" in (await next_start(backend, journal))[-1]
+    assert "nothing is left to do" in (await next_start(backend, journal))[-1]
     assert written(backend) == []
     assert [c.node for c in found(backend, VM).constraints] == [target]
 
