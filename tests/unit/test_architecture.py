@@ -77,7 +77,7 @@ def test_the_manual_has_every_key_and_view() -> None:
     page = (ROOT / "docs/reference/keys.md").read_text()
     keys = {binding.key_display or binding.key for binding in KEYS}
     named = {key for cell in re.findall(r"^\| (`.*?`) \|", page, re.M) for key in cell.split("`")}
-    special = {"slash": "/", "escape": "Esc", "tab": "Tab"}
+    special = {"slash": "/", "escape": "Esc", "tab": "Tab", "shift+tab": "Shift-Tab"}
     assert not {key for key in keys if special.get(key, key) not in named}
     page = (ROOT / "docs/board.md").read_text()
     views = dict(re.findall(r"^\| `(\d)` \| (\w+)", page, re.M))
