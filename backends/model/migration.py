@@ -109,7 +109,12 @@ class MigrationResult(Struct, frozen=True):
     ended_at: float | None = None
 
     def __str__(self) -> str:
-        return f"{self.vm} is now running on {self.target}: {self.figures}"
+        return self.describe(is_paused=False)
+
+    def describe(self, *, is_paused: bool) -> str:
+        """`is_paused`: whether the guest is paused, which a migration does not change."""
+        state = "paused" if is_paused else "running"
+        return f"{self.vm} is now {state} on {self.target}: {self.figures}"
 
     @property
     def duration(self) -> str:

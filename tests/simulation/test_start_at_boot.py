@@ -167,7 +167,7 @@ async def test_start_without_quorum_ends_early_with_steps_that_lead_to_running_v
         assert site.state.now - began < WAIT_S / 3
         for said in (ended.last_line, await ask_check(site)):
             assert list_commands(said)[1:] == ["corosync-quorumtool -e 2", f"vmferry {line}"]
-            assert said.index("the power of charlie is off") < said.index("quorumtool")
+            assert said.index("the power to charlie is off") < said.index("quorumtool")
         assert not site.places()
     await site.vmferry(f"{line} --yes")
     assert site.places().keys() == before.keys()

@@ -19,7 +19,7 @@ from backends.analysis.moves.convergence import (
 from backends.analysis.moves.outcome import MoveOutcome, outcome_so_far
 from backends.analysis.op_history import calls, failed_migration, runs_on_after_failure
 from backends.model.change import Hold
-from backends.model.cluster import VM, Cluster, Migration, Phase
+from backends.model.cluster import VM, Cluster, Migration, Phase, VMState
 from backends.model.commands import guest_commands
 from backends.model.errors import CommandFailed, Refused, VmferryError, WorkflowFailed
 from backends.model.migration import DEFAULT_MAX_PAUSE_MS
@@ -478,7 +478,9 @@ class SupervisedVM:
             result = await record_result(run.backend, run.journal, vm, source, target)
             self._outcome = replace(self._outcome, result=result)
             if result is not None and not is_move:
-                run.say(Stage.DONE, str(result), result=result)
+                now = run.cluster.vm(vm.id)
+                is_paused = now is not None and now.state is VMState.PAUSED
+                run.say(Stage.DONE, result.describe(is_paused=is_paused), result=result)
 
 
 def _has_migrated(before: VM, now: VM, target: str | None) -> bool:

@@ -152,7 +152,7 @@ def compare_loss(nodes, world):
 def compare_why_and_preview(ask, status, name):
     vm = next(each for each in status["vms"] if each["id"] == name)
     why = json.loads(ask("why", "--json", "--", name).out)
-    says_it_runs = re.match(rf"{re.escape(name)} (runs on|is migrating)", why["now"]["text"])
+    says_it_runs = re.match(rf"{re.escape(name)} (is running on|is migrating)", why["now"]["text"])
     assert bool(says_it_runs) == (vm["guest"] == "runs") or vm["state"] == "stopping"
     for problem in status["problems"]:
         if name in (each["vm"] for each in problem["down"]):

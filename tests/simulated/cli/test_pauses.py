@@ -28,6 +28,15 @@ def test_the_reason_of_a_pause_is_named(vmferry, line):
     assert ("its guest is paused" in said) == (line == "doctor"), "no command reports it twice"
 
 
+def test_a_paused_guest_is_not_called_running_after_its_move(vmferry):
+    backend = SimulatedBackend(3, 6, speed=100, scenario="calm")
+    guest = backend.world.guest("web1")
+    guest.paused, guest.pause_reason = True, PauseReason.USER
+    backend.world.state.touch(guest)
+    said = vmferry("move", "web1", "bravo", "--yes", on=backend).err
+    assert "web1 is now paused on bravo" in said
+
+
 def test_start_names_the_failed_start_and_the_cleanup(vmferry):
     backend = SimulatedBackend(3, 6, scenario="calm")
     backend.world.guest("web1").cannot_start_on = frozenset({"bravo", "charlie"})

@@ -176,7 +176,11 @@ def announce_arrival(ended: EndedMove) -> None:
     if ended.outcome.end in GUARDED:
         return  # The guard has said where the VM is.
     how = "restarted, as confirmed" if intent.reboot else "migrated live, without a restart"
-    text = str(result or f"{intent.vm} is now running on {intent.target} ({how})")
+    vm = ended.run.cluster.vm(intent.vm)
+    is_paused = vm is not None and vm.state is VMState.PAUSED
+    text = f"{intent.vm} is now {'paused' if is_paused else 'running'} on {intent.target} ({how})"
+    if result is not None:
+        text = result.describe(is_paused=is_paused)
     ended.run.say(Stage.DONE, text, result=result, node=intent.target)
 
 
