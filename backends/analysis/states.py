@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import StrEnum
 
 from backends.analysis.op_history import failed_migration, places
-from backends.model.cluster import VM, Cluster, Node, NodeState, VMState
+from backends.model.cluster import NODE_IS_SILENT, VM, Cluster, Node, NodeState, VMState
 from backends.model.commands.resource_commands import HELD
 
 _NODE_WORDS = {
@@ -146,7 +146,7 @@ def is_guarded_after_migration(vm: VM) -> bool:
 
 def describe_silence(source: str, node: str | None, reason: str) -> str:
     """Say that a source is not responding. If its whole node is not, name only the node."""
-    if node and reason == "the node is not responding":
+    if node and reason == NODE_IS_SILENT:
         return f"{node} is not responding"
     where = f" on {node}" if node else ""
     return f"{source}{where} is not responding: {reason}"

@@ -95,6 +95,8 @@ class Preparation(StrEnum):
     """QEMU on the target has not finished its start."""
 
 
+NODE_IS_SILENT = "the node is not responding"
+"""The reason why a service cannot be reached, if its whole node cannot."""
 LIBVIRT_HUNG_AFTER_S = 15.0
 """A libvirt that has been slow for this long counts as hung."""
 

@@ -32,7 +32,12 @@ from backends.clusters.hypervisor.virsh import VirshClient
 from backends.clusters.ssh import Host
 from backends.clusters.ssh.backoff import Backoff
 from backends.model import daemons
-from backends.model.cluster import LIBVIRT_HUNG_AFTER_S, HypervisorState, LibvirtStatus
+from backends.model.cluster import (
+    LIBVIRT_HUNG_AFTER_S,
+    NODE_IS_SILENT,
+    HypervisorState,
+    LibvirtStatus,
+)
 from backends.model.errors import NotPermitted, Refused, TimedOut, Unreachable, VmferryError
 from backends.model.replace import replace
 
@@ -393,7 +398,7 @@ class Watcher:
         """Report libvirt as slow, and later as hung. Blame it only if the node itself answers."""
         hung_at = time.monotonic() + LIBVIRT_HUNG_AFTER_S * self._host.pace.factor
         while not await self._is_node_answering():
-            self._fail(Unreachable("the node is not responding", where=self._node))
+            self._fail(Unreachable(NODE_IS_SILENT, where=self._node))
             await asyncio.sleep(LATE_AFTER_S)
         self._fail(TimedOut("it is slow to respond", where=self._node), is_late=True)
         await asyncio.sleep(max(LATE_AFTER_S, hung_at - time.monotonic()))

@@ -25,6 +25,7 @@ from backends.clusters.simulated.state import (
     State,
 )
 from backends.model.cluster import (
+    NODE_IS_SILENT,
     VM,
     Cluster,
     Constraint,
@@ -238,7 +239,7 @@ def build_node(state: State, host: Host, memory_bytes: int, work: int) -> Node:
 def _hypervisor(host: Host) -> LibvirtStatus:
     """Return whether the node's libvirt answers, or else why not and since when."""
     if not host.alive:
-        return LibvirtStatus(HypervisorState.UNKNOWN, "the node is not responding", host.lost_at)
+        return LibvirtStatus(HypervisorState.UNKNOWN, NODE_IS_SILENT, host.lost_at)
     if host.libvirt_down is not None:
         return LibvirtStatus(HypervisorState.DOWN, host.libvirt_down, host.libvirt_since)
     return _LIBVIRT_UP
