@@ -193,7 +193,7 @@ def _pause_dialog(vm: VM, migration: Migration, then: Then) -> Confirmation:
         return _explain(_no_downtime(vm, migration))
     command = guest_commands.set_downtime(vm.domain or vm.id, migration.source, needed_ms)
     pause, is_long = pause_text(needed_ms), needed_ms > LIVE_MS
-    effect = f"the guest will not respond for {pause} during the switchover"
+    effect = f"the guest will not respond for {pause} at the switch-over"
     return Confirmation(
         lines=(
             _forecast(migration),

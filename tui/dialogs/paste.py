@@ -23,7 +23,7 @@ class PasteDialog(Dialog):
         paragraphs = [styled(lead), styled(command, Tone.STRONG)]
         if notes:
             paragraphs.append(Content("\n").join(map(styled, notes)))
-        paragraphs.append(styled("Press y to copy the command.", Tone.MUTED))
+        paragraphs.append(styled("y: copy the command", Tone.MUTED))
         super().__init__(title, Content("\n\n").join(paragraphs))
         self._command = escape_control(command)
 

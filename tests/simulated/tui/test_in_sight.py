@@ -48,7 +48,7 @@ async def test_an_evacuation_ticks_off_its_vms(journal):
         await confirm(operator)
         await operator.until_sees(f"Evacuating charlie  0 of {len(vms)} done", step_s=0)
         assert all(matches(operator, f"[·➜] {vm} → ") for vm in vms)
-        await operator.until(lambda: matches(operator, r"✔ \S+ → .*paused"), "ticked", step_s=5)
+        await operator.until(lambda: matches(operator, r"✔ \S+ → .*downtime"), "ticked", step_s=5)
 
 
 async def test_the_queue_counts_a_vm_that_moves_along(journal):
@@ -102,9 +102,7 @@ async def test_a_vm_that_is_down_comes_before_the_node_that_took_it_down(journal
 async def test_the_header_has_one_whole_message_and_n_covers_nothing(journal):
     async with at_the_app(SimulatedBackend(4, 9, 1, 0, "night"), journal) as operator:
         await operator.until_sees("History(")
-        await operator.until_sees(
-            "it is banned from alpha, charlie, delta  ⚠ cannot afford to lose bravo"
-        )
+        await operator.until_sees("it is banned from alpha, charlie, delta  ⚠ bravo must not fail")
         await operator.press("n")
         assert operator.lines()[-2].startswith(" Problem 1 of 1  web1 can run only on bravo")
         assert not operator.app._notifications
@@ -140,7 +138,7 @@ async def test_a_rolling_reboot_says_what_it_waits_for_and_is_no_crash_until_it_
         await operator.until_sees("◔ Rolling reboot  0 of 3 done")
         await operator.until_sees("charlie  rebooting for ", step_s=5)
         assert operator.sees("timeout after 30:00") and operator.sees("◔ charlie")
-        assert matches(operator, "· alpha +waiting") and matches(operator, "✔ bravo +rebooted")
+        assert matches(operator, "· alpha +waiting") and matches(operator, "✔ bravo +has rebooted")
         events = operator.controller.session_events
         assert not operator.sees("✖") and not events.unread
         assert any("reboot charlie" in event.text for event in events.log.events)

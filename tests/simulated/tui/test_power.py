@@ -99,7 +99,7 @@ async def test_waiting_start_can_be_stopped_and_goes_on_without_a_node_once_conf
         assert not operator.controller.runner.under_way
 
         await start()
-        await click(operator, "Continue without")
+        await click(operator, "Skip nodes")
         await operator.until_sees("will fence charlie")
         assert not any(host.online for host in world.state.hosts.values())
         await confirm(operator)

@@ -177,7 +177,7 @@ async def test_a_checklist_has_all_that_is_about_its_vm_and_begins_at_its_own() 
     async with reading(Examination(REPORT, NOON)) as reader:
         reader.view.vm = "web2"
         await reader.pilot.pause()
-        assert "web2  not yet checked for live migration" in reader.lines()[0]
+        assert "web2  not yet known whether it can migrate live" in reader.lines()[0]
         reader.view.show(Examination(REPORT, NOON), {"web2": Mobility(MobilityKind.REBOOT)})
         await reader.pilot.pause()
         assert "web2  cannot migrate live" in reader.lines()[0]
