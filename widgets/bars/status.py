@@ -219,6 +219,8 @@ class StatusLine(Widget):
         text = f"no failover: {reason}" if reason else _describe_failover(audit, self._clock())
         if self.health.worst is not None and len(text) > longest:
             text = text.partition(":")[0]  # one message at a time
+            if len(text) > longest and not reason and (vital := _list_vital_nodes(audit)):
+                text = f"{all_of(vital)} must not fail"
             if len(text) > longest:
                 text = "failover" if well else "at risk"
         elif len(text) > longest:
@@ -290,6 +292,12 @@ def _describe_failover(audit: Audit, now: float) -> str:
         return f"failover at risk: {text.partition(', but ')[2]}"
     _, comma, conditions = text.partition(", ")
     return f"N+1 OK{comma}{conditions}"
+
+
+def _list_vital_nodes(audit: Audit) -> list[str]:
+    """Return the nodes whose failure the cluster would not survive."""
+    fatal = (report.loss for report in audit.reports if not report.is_survived)
+    return [str(loss) for loss in fatal if len(loss.nodes) == 1]
 
 
 def _describe_report(report: OpenReport) -> Iterator[Content]:

@@ -102,7 +102,7 @@ async def test_a_vm_that_is_down_comes_before_the_node_that_took_it_down(journal
 async def test_the_header_has_one_whole_message_and_n_covers_nothing(journal):
     async with at_the_app(SimulatedBackend(4, 9, 1, 0, "night"), journal) as operator:
         await operator.until_sees("History(")
-        await operator.until_sees("it is banned from alpha, charlie, delta  ⚠ cannot lose bravo")
+        await operator.until_sees("it is banned from alpha, charlie, delta  ⚠ bravo must not fail")
         await operator.press("n")
         assert operator.lines()[-2].startswith(" Problem 1 of 1  web1 can run only on bravo")
         assert not operator.app._notifications
