@@ -101,7 +101,7 @@ def test_an_abort_after_which_another_guest_is_stopped_takes_more_than_a_yes(
     backend = displacing()
     ended = vmferry("abort", "web1", "--yes", on=backend)
     assert (ended.code, written(backend)) == (4, [])
-    assert "legacy-erp is stopped" in ended.err
+    assert "legacy-erp will be stopped" in ended.err
     assert "--yes does not cover stopping or rebooting legacy-erp" in ended.err
     accepted = vmferry("abort", "web1", "--yes", "--allow-reboot", on=displacing())
     assert accepted.code == 0, accepted.err

@@ -69,7 +69,7 @@ def test_a_rolling_reboot_ticks_off_the_node_and_both_ways_of_its_vms(vmferry):
         vmferry("rolling-reboot", "charlie", "--yes", on=backend)
     )
     assert sorted(line.split()[1] for line in lines) == sorted([*vms, *vms])
-    assert node.startswith("✔ charlie  rebooted")
+    assert node.startswith("✔ charlie  has rebooted")
     assert f"{2 * len(vms)} live migrations" in summary
 
 

@@ -123,7 +123,7 @@ async def test_a_node_with_an_unmanaged_domain_is_not_empty(backend, context):
     await backend.refresh()
     proposal = await propose_evacuation(context, "bravo")
     assert any("scratch" in warning for warning in proposal.briefing.warnings)
-    with pytest.raises(WorkflowFailed, match="scratch runs on bravo"):
+    with pytest.raises(WorkflowFailed, match="scratch is running on bravo"):
         await confirm_and_run(proposal)
 
 

@@ -90,7 +90,7 @@ async def test_node_that_does_not_answer_is_not_ruled_out(backend):
     backend.world.state.hosts["bravo"].alive = False
     reboot = RollingReboot(("alpha", "bravo"), "", ("reboot",))
     (text,) = warn_of_own_reboot(await find_own_node(backend, reboot.nodes), reboot, reboot.nodes)
-    assert "the boot id of bravo could not be read" in text
+    assert "the boot id of bravo is unknown" in text
 
 
 async def test_fence_test_warns_only_on_the_fenced_node(backend, journal):

@@ -33,7 +33,7 @@ async def empty_alpha(backend):
             "scratch",
         ),
         (partial(with_node, name="alpha", rolling_reboot="bob"), "bob"),
-        (partial(replace, fencing_enabled=False), "fencing is off"),
+        (partial(replace, fencing_enabled=False), "fencing is disabled"),
     ],
 )
 async def test_power_stays_on_if_a_danger_is_newer_than_the_plan(backend, context, change, reason):
