@@ -83,7 +83,7 @@ def advise_manual_fencing(name: str) -> tuple[Step, ...]:
     return (
         Step(f"power off {name} and verify that it is off"),
         Step(
-            "only then confirm that it is fenced",
+            "only then confirm the fencing",
             f"vmferry confirm-fencing {shlex.quote(name)}",
             "F",
         ),

@@ -94,7 +94,7 @@ def who(after: TransitionInput) -> str | None:
 def _barred(before: TransitionInput, after: TransitionInput) -> Iterator[Change]:
     for (vm, node), reason in after.barred.items():
         if (vm, node) not in before.barred and after.nodes.get(node) not in GONE:
-            text = with_reason(f"{vm} may no longer run on {node}", reason)
+            text = with_reason(f"{vm} may not run on {node} any more", reason)
             entry = Entry(after.at, "barred", Severity.WARNING, text, vm, node, reason=reason)
             yield Change(entry, (attributes_of(node), history_of(node, vm)))
 

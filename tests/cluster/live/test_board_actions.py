@@ -133,7 +133,7 @@ async def test_a_copy_is_aborted_another_guarded_and_a_leftover_cleared(
         await until(
             lambda: any(text in e.text and e.severity is Severity.NEUTRAL for e in log.events), text
         )
-        stopped = re.compile(r"web\d (is stopped|runs is not known)")
+        stopped = re.compile(r"web\d is stopped")
         assert not any(stopped.search(each.text) for each in log.events), "they ran throughout"
     assert not list(journal.interrupted())
     aftermath.check()

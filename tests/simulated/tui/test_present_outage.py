@@ -12,7 +12,7 @@ async def test_a_failed_fencing_leads_to_its_confirmation(journal):
     backend = SimulatedBackend(4, 24, 1, 0, "fencing-fails")
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
         await operator.until_sees("fencing of delta FAILED: 6 VMs down for", step_s=2)
-        await operator.until_sees("only then confirm that it is fenced (F)")
+        await operator.until_sees("only then confirm the fencing (F)")
         await operator.press("3")
         await operator.until_sees("proxy-24 is DOWN for")
         await operator.press("F")

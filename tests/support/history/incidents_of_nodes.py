@@ -110,7 +110,7 @@ def a_nodes_health_turned_red(base: Path) -> tuple[Past, Told]:
     cluster.attribute("alpha", "#health-disk", "red")
     at = cluster.at
     cluster.run()
-    told = Told("web1", at, rebooted(cluster, at), ("#health-disk of alpha is red",))
+    told = Told("web1", at, rebooted(cluster, at), ("#health-disk of alpha is now red",))
     return calm_again(cluster), told
 
 

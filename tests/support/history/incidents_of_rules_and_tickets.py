@@ -90,5 +90,5 @@ def a_node_lost_its_network(base: Path) -> tuple[Past, Told]:
     cluster.attribute("alpha", "pingd", "0")
     at = cluster.at
     cluster.run()
-    because = (r"attribute pingd of alpha is 0 \(was 100\)",)
+    because = (r"attribute pingd of alpha is now 0 \(was 100\)",)
     return calm_again(cluster), Told("web1", at, rebooted(cluster, at), because)
