@@ -114,7 +114,7 @@ async def test_a_copy_is_aborted_another_guarded_and_a_leftover_cleared(
             await operator.copying("web1")
             await operator.sees(r"⚠ (late|stalled|REBOOT in)")
             operator.app.screen.action_start("guard")
-            await operator.confirm("web1 stays in maintenance mode")
+            await operator.confirm("puts web1 into maintenance mode")
             await operator.sees("web1 is on alpha; its guest was not restarted")
 
         lab.run("bravo", "crm_resource", "--ban", "--resource", "app1", "--node", "alpha")

@@ -149,10 +149,10 @@ async def test_a_vm_that_would_reboot_says_so_and_a_plain_enter_does_not_move_it
         await screen_text.shows(app, r"REBOOT", "the verdict, before it is dropped")
         await screen_text.shows(app, r"allow-migrate", "the reason")
         await pilot.press("enter")
-        await screen_text.shows(app, "d Details", "the plan")
+        await screen_text.shows(app, "Ctrl-D Details", "the plan")
         await pilot.press("enter", "enter")
         await pilot.press("escape")
-        await until(lambda: screen_text.place(app, "d Details") is None, "the plan closed")
+        await until(lambda: screen_text.place(app, "Ctrl-D Details") is None, "the plan closed")
         assert all(not sent.writes for sent in backend.commands.sent)
     vm = backend.cluster.vm("db1")
     assert vm is not None and vm.node == "bravo"

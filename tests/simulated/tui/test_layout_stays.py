@@ -168,7 +168,7 @@ async def test_no_card_leaves_the_pointer_during_an_evacuation(
         before = locate_cards()
         await operator.pilot.hover(board, board.viewport.place(pointed_at, 0).offset)
         await operator.press("e")
-        await operator.until_sees("d Details")
+        await operator.until_sees("Cancel")
         await operator.press("enter")
         await operator.until(lambda: bool(board.cluster.migrations), "migrating", step_s=1)
         await operator.until(check_and_see_end, "evacuated", step_s=2)

@@ -177,7 +177,7 @@ async def test_verdicts_are_on_the_columns_while_carrying_and_then_gone() -> Non
         )
         await hands.pilot.pause()
         assert "⊘ REBOOT" in hands.head("node02")
-        assert "stopped" in hands.head("node02")
+        assert "would be shut" in hands.head("node02")
         assert "✔ LIVE" in hands.head("node03")
         assert "…" in hands.head("node04")
         await hands.press("right")

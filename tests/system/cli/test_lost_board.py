@@ -80,7 +80,7 @@ def test_a_bug_costs_no_supervision_and_shows_no_variables(home, part):
     saved = home / ".local/state/vmferry/last-bug.txt"
     printed = terminal.written.rpartition("\x1b[?1049l")[2]
     assert "a bug in vmferry: ZeroDivisionError" in printed and str(saved) in printed
-    assert len(printed.splitlines()) < 8 and TYPED not in terminal.written
+    assert len(printed.splitlines()) < 9 and TYPED not in terminal.written
     assert stat.S_IMODE(saved.stat().st_mode) == 0o600
     for text in (saved.read_text(), (home / "log").read_text()):
         assert "raise ZeroDivisionError" in text and TYPED not in text

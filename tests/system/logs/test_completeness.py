@@ -61,7 +61,7 @@ async def test_syslog_has_the_kernel_before_the_boot(node):
     node.journal(f"{DAY} 11:00", "systemd", 6, "Booted")
     lines, gaps = await node.read(f"{DAY} 09:00", level=Level.WARNING)
     assert texts(lines) == ["Out of memory: Killed process 7", "Latency"]
-    assert "guessed" in gaps and "missing" not in gaps
+    assert "guesses" in gaps and "missing" not in gaps
 
 
 async def test_agents_kernel_and_daemons_need_no_unit_and_holes_are_named(node):

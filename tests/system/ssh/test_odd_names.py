@@ -30,7 +30,7 @@ STATUS = """<pacemaker-result api-version="2.25"><nodes>
         ("since", "(null)"),
         ("why web1", "web1"),
         ("preview web1 alpha", "web1"),
-        ("report {file}", "written"),
+        ("report {file}", "wrote"),
     ],
 )
 async def test_one_odd_name_does_not_hide_the_cluster(

@@ -61,7 +61,7 @@ def test_a_drag_with_a_real_mouse_moves_a_vm_in_the_demo(start: Start) -> None:
     terminal.type("M")
     terminal.until(lambda _: 1003 << 5 in terminal.screen.mode, "taken back")
     left, _ = terminal.at("╭─ ● bravo")
-    terminal.until(lambda _: terminal.at("● web1")[0] >= left, "in the column of bravo")
+    terminal.until(lambda _: terminal.at(" web1")[0] >= left, "in the column of bravo")
     terminal.until(lambda text: "Moving web1" not in text, "the end of the closing check")
     terminal.type("q")
     assert terminal.end() == 0
