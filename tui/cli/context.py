@@ -59,7 +59,7 @@ def _move_report_to_hosts(command: click.Command, parameters: dict[str, Any]) ->
         parameters["hosts"] += tuple(files)
     for each in command.params:
         word = parameters.get(each.name or "")
-        if each.required and isinstance(word, str) and names_file(word) and "/" in word:
+        if each.required and isinstance(word, str) and "/" in word and lexists(word):
             raise click.UsageError(f"{each.human_readable_name} is missing before {word}")
     return parameters
 

@@ -26,7 +26,7 @@ async def propose_nothing(_variant):
 async def test_a_double_click_closes_only_its_dialog(backend, journal):
     async with at_the_app(backend, journal) as operator:
         await operator.press("e")
-        await operator.until_sees("d Details")
+        await operator.until_sees("Ctrl-D Details")
         cancel = operator.app.screen.query_one("#cancel", Button)
         cancel.press()
         cancel.press()
@@ -48,7 +48,7 @@ async def test_the_boards_details_are_not_those_of_a_plan_that_opens(backend, jo
     async with at_the_app(backend, journal) as operator:
         operator.main.action_start("evacuate")
         await operator.board.run_action("screen.details")
-        await operator.until_sees("d Details")
+        await operator.until_sees("Ctrl-D Details")
         assert not operator.sees("crm_standby")
 
 
@@ -121,7 +121,7 @@ async def test_a_click_from_before_the_plan_does_not_confirm_it(backend, journal
     async with at_the_app(backend, journal) as operator:
         before = time.monotonic()
         await operator.press("e")
-        await operator.until_sees("d Details")
+        await operator.until_sees("Ctrl-D Details")
         dialog = operator.app.screen
         at = dialog.query_one("#confirm").region.offset
         for event in click(at):

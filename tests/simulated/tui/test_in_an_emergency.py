@@ -35,7 +35,7 @@ async def test_a_dialog_counts_down_to_the_reboot(key, journal):
     async with small("stubborn", journal) as operator:
 
         def left():
-            return re.findall(r"Pacemaker reboots web1 in (\S+)", operator.screen_text())
+            return re.findall(r"Pacemaker will reboot web1 in (\S+)", operator.screen_text())
 
         await operator.until_sees("REBOOT in")
         await operator.press(key)
