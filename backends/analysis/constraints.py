@@ -48,7 +48,7 @@ def _why_kept_from(vm: VM, node: str) -> str | None:
         return "its agent is not installed there"
     bans = (c for c in vm.constraints if c.kind is ConstraintKind.BAN and c.node is not None)
     never = [c for c in bans if c.expires is None and _was_never_on(vm, c.node or "")]
-    several = "it is banned from several nodes, and a move leaves at most one ban"
+    several = "the VM is banned from several nodes, and a move leaves at most one ban"
     return several if len(never) > 1 else None
 
 

@@ -41,7 +41,7 @@ from widgets.doctor.rows import MEANINGS, WAITS
 
 _KEY_LINES = 18
 """What a terminal of 24 lines has for the keys, and the gap below them."""
-_DRAG = "To move a VM, drag it onto another node. You confirm the plan first."
+_DRAG = "To move a VM, drag it onto another node. You will be asked to confirm."
 _MOUSE = Chapter(
     "Mouse",
     (

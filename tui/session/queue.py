@@ -74,9 +74,7 @@ class QueueService:
         """Why moves cannot be added now; `alone`: why nothing else may start."""
         state = self.state
         if alone and state is not None and (not state.finished or self._takes_more):
-            return (
-                f"a queue of {len(state.items)} is running; press {own_key('t')} to see or stop it"
-            )
+            return f"the queue is still running; press {own_key('t')} to see or stop it"
         for action in self._runner.under_way:
             if action.whole_node:
                 return f"vmferry is {action.what}; try again when that has finished"

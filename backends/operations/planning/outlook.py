@@ -126,7 +126,7 @@ def _describe_steering(planned: Sequence[Safeguard]) -> str:
         limits = ", ".join(f"{budget} ({names})" for budget, names in budgets)
     text = f"vmferry may raise the allowed downtime to {limits}"
     if any(each.obstacle is None for each in planned):
-        text += ", and will abort a migration in time if it cannot finish"
+        text += ", and will abort any migration that cannot finish before its timeout"
     return text
 
 

@@ -192,7 +192,7 @@ def test_clear_marks_constraints_that_seem_to_be_set_on_purpose(vmferry: Vmferry
     for node in ("bravo", "charlie"):  # where the probes did not find it
         backend.world.execute(("crm_resource", "--ban", "--resource", "web1", "--node", node))
     refused = vmferry("clear", "web1", on=backend)
-    assert refused.err.count("set on purpose: it is banned from several nodes") == 1
+    assert refused.err.count("set on purpose: the VM is banned from several nodes") == 1
     assert "cli-ban-web1-on-bravo and cli-ban-web1-on-charlie may" in refused.err
     assert written(backend) == []
 

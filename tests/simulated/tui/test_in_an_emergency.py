@@ -307,7 +307,7 @@ async def test_a_dialog_that_outlasts_the_migration_says_what_happened(key, jour
     async with small("stubborn", journal) as operator:
         await operator.until_sees("REBOOT in")
         await operator.press(key)
-        await operator.until_sees("Pacemaker reboots web1 in", step_s=0)
+        await operator.until_sees("Pacemaker will reboot web1 in", step_s=0)
         await operator.until_sees("ended while this dialog was open")
         await operator.until_sees("web1 was REBOOTED")
         assert not operator.sees("not restarted")
@@ -319,7 +319,7 @@ async def test_quitting_asks_while_a_colleagues_move_is_about_to_reboot_a_guest(
     async with small("stubborn", journal) as operator:
         await operator.until_sees("REBOOT in")
         await operator.press("q")
-        await operator.until_sees("Pacemaker reboots web1 in", step_s=0)
+        await operator.until_sees("Pacemaker will reboot web1 in", step_s=0)
         await operator.press("D")
         await operator.until_sees("The migration of web1", step_s=0)
 

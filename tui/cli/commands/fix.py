@@ -48,8 +48,8 @@ def fix(session: Session, given: ChangeOptions, vm: str, *, as_running: bool) ->
     VM's storage. Nothing is restarted, and `vmferry undo` reverts the change.
 
     If disks or devices were added to the running guest, the command also adds them to the VM's
-    config file on all nodes. It shows the diff, keeps the old file, and does not undo any edits to
-    that file. Any other work that the nodes need is listed, but not done.
+    config file on all nodes. It shows the diff and keeps a backup. Your own edits to the file are
+    preserved. Any other work that the nodes need is listed, but not done.
     """
     return invoke_with_list(session, given, "fix", vm, partial(_fix, as_running=as_running))
 

@@ -136,8 +136,8 @@ class _RebootOptions(Struct, frozen=True):
 @click.option(
     "--protect",
     is_flag=True,
-    help="Set on-fail=block for each migration, even if the configuration file turns that default "
-    "off. The setting is not kept afterwards.",
+    help="Set on-fail=block for each migration, even if the configuration file disables "
+    "this. vmferry removes on-fail=block afterwards.",
 )
 @click.option("--allow-reboot", is_flag=True, help="Apply --restart to every VM that needs it.")
 @click.option("--continue", "go_on", is_flag=True, help="Continue after a pause or a failure.")

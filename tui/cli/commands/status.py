@@ -165,7 +165,7 @@ def _show_nodes(cluster: Cluster) -> None:
         Cell("STATE"),
         Cell("CPU", right=True),
         Cell("MEMORY USED", right=True),
-        Cell("OF", right=True),
+        Cell("TOTAL", right=True),
         Cell("VMS", right=True),
         Cell("LIBVIRT"),
     )

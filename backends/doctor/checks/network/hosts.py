@@ -184,7 +184,7 @@ def _judge_name(
         node,
         fixes=(
             Fix((f"{_address(context, name)} {name}",), "/etc/hosts"),
-            Fix((f"# remove {name} from the line of {loops[0]} in /etc/hosts",)),
+            Fix((f"# remove {name} from the {loops[0]} line in /etc/hosts",)),
         ),
         concerns=concerns,
         impact=impact,
