@@ -371,7 +371,7 @@ async def test_keys_lead_from_one_incident_of_the_night_to_the_next(journal):
                 lambda header=header: re.search(f"THE PAST.*{header}", operator.lines()[0]), header
             )
         await operator.press("}")
-        await operator.until_sees("No later incident")
+        await operator.until_sees("no known later incident")
 
 
 async def test_bans_that_leave_one_node_are_not_defended_with_a_wrong_reason(journal):
