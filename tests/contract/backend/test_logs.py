@@ -33,6 +33,8 @@ async def test_a_migration_is_followed_across_nodes_and_no_reader_is_left(stage:
         await stage.outside(source, "crm_resource", "--move", "--resource", vm, "--node", target)
         arrived = f"Result of migrate_from operation for {vm}"
         await until(lambda: first(arrived, target), "the last line of the migration")
+        left = f"Result of migrate_to operation for {vm}"
+        await until(lambda: first(left, source), "the source's line, which may be read later")
     finally:
         reading.cancel()
         await asyncio.gather(reading, return_exceptions=True)

@@ -19,7 +19,9 @@ async def test_why_leads_with_the_reason_and_the_cursor_is_on_the_vm_s_finding(b
         operator.board.select("legacy-erp")
         await operator.press("w")
         await operator.until_sees("a move would reboot legacy-erp: allow-migrate is not set")
-        assert operator.at("would reboot legacy-erp")[1] < operator.at("legacy-erp is running on")[1]
+        assert (
+            operator.at("would reboot legacy-erp")[1] < operator.at("legacy-erp is running on")[1]
+        )
         await operator.press("v")
         await operator.until_sees("legacy-erp: allow-migrate is not set")
 
