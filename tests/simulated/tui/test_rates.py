@@ -7,7 +7,7 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.model.findings import Facts
 from backends.model.replace import replace
 from support.app_operator import at_the_app
-from tui.session.guests import OUTDATED_S
+from tui.session import guests
 
 
 def record_questions(backend, monkeypatch, *, hanging=None, silent=None):
@@ -53,7 +53,8 @@ async def test_no_rate_is_read_while_the_past_covers_the_list(journal, monkeypat
         await operator.until_sees("THE PAST")
         await operator.press("2")
         asked.clear()
-        end = time.monotonic() + OUTDATED_S
+        monkeypatch.setattr(guests, "TRAFFIC_S", 0)  # Every rate is due as soon as a node may be.
+        end = time.monotonic() + 2 * guests.FIRST_TRAFFIC_S
         await operator.until(lambda: time.monotonic() > end, "later")
         assert not asked
         assert "/s" not in "".join(operator.lines())
