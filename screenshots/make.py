@@ -123,7 +123,7 @@ async def still(picture: Picture) -> AsyncIterator[Still]:
             await shot.until(lambda: len(app.screen_stack) == 1 and bool(shot.board.selection.node))
             await shot.wait(30)
             await shot.until(lambda: not app.get_default_screen().controller.is_checking)
-            await shot.until(lambda: "lose" in shot.text() or "✖" in shot.text())
+            await shot.until(lambda: any(sign in shot.text() for sign in ("N+1", "fail", "✖")))
             yield shot
 
 
