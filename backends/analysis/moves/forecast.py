@@ -173,7 +173,7 @@ def _describe_timeout(cluster: Cluster, vm: VM, migration: Migration) -> str:
         return f"vmferry aborts it before the timeout, and {vm.id} stays on {migration.source}."
     if vm.migrate_to_on_fail == "block":
         return f"At the timeout, Pacemaker blocks {vm.id}, and its guest keeps running."
-    return f"At the timeout, Pacemaker reboots {vm.id}, unless you abort the migration first."
+    return f"At the timeout, Pacemaker reboots {vm.id}, unless you first abort with vmferry."
 
 
 def reboots_in_s(vm: VM, migration: Migration) -> float | None:
