@@ -18,6 +18,7 @@ from typing import TypeVar
 import asyncssh
 
 from backends.aio.race import cancel
+from backends.aio.tasks import start_later
 from backends.clusters.ssh.channels import Connection
 from backends.clusters.ssh.control_master import ControlMaster
 from backends.clusters.ssh.dial import close_connection
@@ -189,7 +190,7 @@ class Sessions:
         if not self._can_connect():
             self._displace_for(request)
         elif self._login is None:
-            self._login = asyncio.create_task(self._add_link())
+            self._login = start_later(self._add_link())
         return None
 
     def _displace_for(self, request: Request) -> None:

@@ -12,6 +12,7 @@ from collections.abc import AsyncIterator, Callable, Collection, Iterable, Itera
 from contextlib import ExitStack, aclosing, asynccontextmanager, contextmanager
 
 from backends.aio.race import cancel
+from backends.aio.tasks import start_later
 from backends.analysis.moves.outcome import MoveOutcome
 from backends.analysis.moves.progress import progress_text
 from backends.analysis.op_history import calls, failed_migration
@@ -316,7 +317,7 @@ class Supervisor:
 
     def _start_task(self, work: StepWork) -> asyncio.Task[None]:
         """Start a task whose crash ends the operation."""
-        task = asyncio.create_task(work)
+        task = start_later(work)
         task.add_done_callback(self._notice_crash)
         return task
 
