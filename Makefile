@@ -18,14 +18,14 @@ ifdef PACEMAKER
 export VMFERRY_LAB_PACEMAKER := $(abspath $(PACEMAKER))
 endif
 
-# The first Python of a version that runs: pyenv has commands for those that are not switched on, too.
-python = $(shell for each in python$(1) $(HOME)/.pyenv/versions/$(1).*/bin/python; do \
-           $$each -c '' 2>/dev/null && echo $$each && break; done)
+# The versions of Python that vmferry supports, and the one that its packages bundle.
+PYTHONS := $(shell sed -n 's/.*"Programming Language :: Python :: \(3\.[0-9]*\)".*/\1/p' pyproject.toml)
+BUNDLED := $(shell sed -n 's/^PYTHON = "\(.*\)"/\1/p' packaging/toolchain.py)
 
 # Compiled once, as where pip has installed it, and not at each start.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help demo test test-simulation test-system test-lab test-search test-release prepare check format lab lab-down machines test-machines record bench screenshots man dist pythons update clean
+.PHONY: help demo test test-simulation test-system test-lab test-search test-release prepare check format lab lab-down machines test-machines record bench screenshots man dist pythons bundled-python update clean
 
 help:
 	@echo 'make demo         the board on a simulated cluster'
@@ -54,7 +54,7 @@ help:
 	@echo 'make screenshots  draw the pictures of the documentation again'
 	@echo 'make man          generate the man page and docs/reference/ from the code'
 	@echo 'make dist         the wheel, a self-contained archive, a .deb and an .rpm, in dist/'
-	@echo 'make pythons      an environment for each Python that is installed: .venv-3.12, …'
+	@echo 'make pythons      an environment for each supported Python: .venv-3.12, …; PYTHONS= selects'
 	@echo 'make update       move the locked versions to the newest, for all of them'
 
 demo: $(STAMP)
@@ -75,17 +75,19 @@ test: $(STAMP)
 	  -m 'not lab' $(addprefix tests/,$(if $(THOROUGH),$(ALL_TESTS),$(QUICK_TESTS)))
 
 # More workers than cores, since these often wait. On the lab, each worker has a cluster of its own.
-PYTEST := $(BIN)/pytest -n $(JOBS) --dist loadfile --no-loadscope-reorder --durations=20 --durations-min=20
+PYTEST = $(BIN)/pytest -n $(JOBS) --dist loadfile --no-loadscope-reorder --durations=20 --durations-min=20
 
 test-simulation: $(STAMP)
 	@PYTHONPATH=tests $(BIN)/python -m simulation --jobs $$(nproc) \
 	  $(if $(SEEDS),--seeds $(SEEDS)) $(if $(REPLAY),--replay '$(REPLAY)') $(SIMULATION)
 
-test-system: $(STAMP)
+# Terminals and SSH depend most on Python's version, so these run on the one that most users have.
+test-system: BIN = .venv-$(BUNDLED)/bin
+test-system:
 	$(PYTEST) --prepare -m 'not variant' tests/system
 
 # The suites of the lab, as arguments of pytest. docs/development/testing.md says what each is for.
-SUITES  := usual short variants days comparison upgrade incidents losses guests fleet profiles stacks scheduler install dist
+SUITES  := usual short variants days comparison upgrade incidents losses guests fleet profiles stacks scheduler pythons install dist
 SUITE   ?= usual
 CLUSTER := tests/cluster tests/contract
 TOOLS   := tests/system/options tests/system/pacemaker/test_scheduler.py tests/system/doctor
@@ -105,10 +107,12 @@ suite.profiles   := --dist loadgroup tests/cluster/operations/test_profiles.py
 suite.stacks     := -n 0 -m stacks -k '$(subst $(COMMA), or ,$(PROFILE))' tests/cluster/stacks
 suite.scheduler  := --dist load tests/system/options tests/system/pacemaker/test_simulate_excerpt.py \
   $(if $(INPUTS),tests/support/pacemaker/moves_of_inputs.py tests/support/history/reasons_of_inputs.py)
+suite.pythons    := tests/cluster/live/test_commands_end.py tests/system/tui/test_drag.py
 suite.install    := -m install tests/cluster/install
 suite.dist       := -m dist tests/cluster/install
 size.incidents   := VMFERRY_INCIDENTS=$(or $(INCIDENTS),1)
 size.losses      := VMFERRY_LOSSES=$(or $(LOSSES),24)
+size.pythons     := VMFERRY_PYTHONS='$(PYTHONS)'
 size.scheduler   := VMFERRY_OPTION_CLUSTERS=2000 VMFERRY_MOVE_CLUSTERS=5000 VMFERRY_SCHEDULER_INPUTS=$(INPUTS)
 
 # What failed has a second try, by itself: on a busy machine a whole cluster may be late once. The
@@ -118,7 +122,7 @@ LAB_TESTS = VMFERRY_LAB_PROFILE=$(if $(filter stacks,$(SUITE)),,$(PROFILE)) \
   VMFERRY_LAB_RELEASE=$(RELEASE) VMFERRY_RECORD=$(RECORD) $(size.$(SUITE)) $(PYTEST) --prepare \
   -o cache_dir=.pytest_cache/$(SUITE)-$(RELEASE)$(PROFILE) \
   $(or $(suite.$(SUITE)),$(error SUITE=$(SUITE) is none of: $(SUITES)))
-test-lab: $(STAMP) $(filter dist,$(SUITE))
+test-lab: $(STAMP) $(filter dist pythons,$(SUITE))
 	$(LAB_TESTS) --first-try; status=$$?; [ $$status = 12 ] || exit $$status; \
 	  echo 'SECOND TRY of what failed:'; \
 	  $(LAB_TESTS) -n 0 --last-failed --last-failed-no-failures none --maxfail 1 -v \
@@ -141,8 +145,8 @@ check: $(STAMP)
 	$(BIN)/ruff format --check
 	$(BIN)/mypy
 	$(BIN)/lint-imports
-	$(BIN)/shellcheck requirements/install requirements/update packaging/launcher packaging/build-libvirt \
-	  packaging/vmferry-ups .ci/run
+	$(BIN)/shellcheck requirements/install requirements/python requirements/update packaging/launcher \
+	  packaging/build-libvirt packaging/vmferry-ups .ci/run
 	PYTHONPATH=tests $(BIN)/python -m support.shell
 
 format: $(STAMP)
@@ -189,10 +193,11 @@ $(STAMP): pyproject.toml $(LOCKS)
 update: $(STAMP)
 	requirements/update $(BIN)/python
 
-# Beside .venv: one environment for each Python that is installed here, also by pyenv. Some tests run
-# vmferry under each that is there, so these follow the locks as well.
-test-system test-lab: $(wildcard .venv-3.*/.installed)
-pythons: $(foreach version,3.11 3.12 3.13 3.14 3.15,$(if $(call python,$(version)),.venv-$(version)/.installed))
+# Beside .venv: environments with other Pythons. Some tests run vmferry under each that is there, so
+# these follow the locks as well.
+test-system test-lab: .venv-$(BUNDLED)/.installed $(wildcard .venv-3.*/.installed)
+pythons: $(PYTHONS:%=.venv-%/.installed)
+bundled-python: .venv-$(BUNDLED)/.installed
 
-.venv-%/.installed: pyproject.toml $(LOCKS)
-	requirements/install .venv-$* $(call python,$*)
+.venv-%/.installed: pyproject.toml $(LOCKS) requirements/conda.txt
+	python=$$(requirements/python $*) && requirements/install .venv-$* "$$python"

@@ -40,6 +40,11 @@ jobs:
             ${{ vars.DIST_MAINTAINER
             || format('{0} <{1}+{0}@users.noreply.github.com>', github.actor, github.actor_id) }}
           DIST_URL: ${{ github.server_url }}/${{ github.repository }}
+      - name: Drag a VM with the archive that was built
+        run: |
+          tar -xf dist/vmferry-*.tar.xz -C "$RUNNER_TEMP"
+          VMFERRY_TEST_PROGRAM=$(echo "$RUNNER_TEMP"/vmferry-*/bin/vmferry) \
+            .venv/bin/pytest tests/system/tui/test_drag.py
       - name: Require the tag's release and commit in the version
         run: ls "dist/vmferry-${GITHUB_REF_NAME#v}+"*".g$(git rev-parse HEAD | cut -c 1-8)-"*.whl
       - uses: actions/upload-artifact@v5

@@ -23,3 +23,20 @@ jobs:
           persist-credentials: false
       - run: make check
       - run: make test THOROUGH=1
+
+  pythons:
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ["3.11", "3.15"]  # the oldest and the newest of pyproject.toml
+    runs-on: ubuntu-24.04
+    container:
+      image: python:${{ matrix.python }}
+      options: --init
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: make test PYTHON=/usr/local/bin/python${{ matrix.python }}
+      - run: .venv/bin/pytest tests/system/tui/test_drag.py

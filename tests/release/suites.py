@@ -3,6 +3,7 @@
 SUITES = {
     "days": "test-lab SUITE=days",
     "comparison": "test-lab SUITE=comparison",
+    "pythons": "test-lab SUITE=pythons",
     "dist": "test-lab SUITE=dist",
     "install": "test-lab SUITE=install RELEASE=trixie JOBS=1",
     "machines": "test-machines",

@@ -1,7 +1,8 @@
-"""The Python versions with which vmferry is tested, besides the one that runs the tests.
+"""The versions of Python with which vmferry is tested: those that have an environment.
 
-`make pythons` makes an environment for each that is installed: `.venv-3.12`, `.venv-3.13`.
-`VMFERRY_PYTHONS="3.12 3.13"` names those that a run must have: one that is missing fails its tests.
+`make test-system` and `make test-lab` make one for the version that the packages bundle, and
+`make pythons` one for each that `pyproject.toml` lists. `VMFERRY_PYTHONS="3.12 3.13"` names those
+that a run must have: one that is missing fails its tests.
 """
 
 from __future__ import annotations
@@ -12,27 +13,33 @@ from pathlib import Path
 
 import pytest
 
-from support.paths import ROOT
+from support.paths import PROGRAM, ROOT
 
 THIS = f"{sys.version_info.major}.{sys.version_info.minor}"
+_ENVIRONMENTS = {
+    library.name.removeprefix("python"): library.parents[1]
+    for library in ROOT.glob(".venv*/lib/python3.*")
+}
 
 
 def versions() -> list[str]:
     """This Python's, those of the environments that are there, and those that must be."""
-    found = {path.parts[-3].removeprefix(".venv-") for path in ROOT.glob(".venv-*/bin/python")}
-    return sorted({THIS, *found, *os.environ.get("VMFERRY_PYTHONS", "").split()}, key=_number)
+    required = os.environ.get("VMFERRY_PYTHONS", "").split()
+    return sorted({THIS, *_ENVIRONMENTS, *required}, key=_number)
 
 
-def vmferry(version: str) -> tuple[str, ...]:
-    """This checkout's vmferry under that Python; the test fails where there is none."""
-    python = ROOT / f".venv-{version}/bin/python"
+def python(version: str) -> Path:
+    """The test fails if there is none."""
     if version == THIS:
-        python = Path(sys.executable)
-    elif not python.exists():
-        pytest.fail(f"there is no {python}: `make pythons` makes it where {version} is installed")
-    # As the installed command starts it, with warnings that Python shows by default.
-    program = f"import sys; sys.path.insert(0, {str(ROOT)!r}); from tui.cli import main; main()"
-    return str(python), "-c", program
+        return Path(sys.executable)
+    if version not in _ENVIRONMENTS:
+        pytest.fail(f"there is no environment with Python {version}: `make pythons` makes it")
+    return _ENVIRONMENTS[version] / "bin/python"
+
+
+def vmferry(version: str) -> Path:
+    """The command of this checkout, under that Python."""
+    return PROGRAM if version == THIS else python(version).with_name("vmferry")
 
 
 def _number(version: str) -> tuple[int, ...]:

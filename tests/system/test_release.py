@@ -38,6 +38,12 @@ def test_each_suite_of_the_lab_runs_in_ci_or_before_a_release():
     assert set(re.findall(r"SUITE=(\w+)", commands)) == set(defined)
 
 
+def test_github_tests_the_oldest_and_the_newest_python():
+    listed = re.findall(r'Python :: (3\.\d+)"', (ROOT / "pyproject.toml").read_text())
+    workflow = (ROOT / ".github/workflows/test.yml").read_text()
+    assert f'python: ["{listed[0]}", "{listed[-1]}"]' in workflow
+
+
 def test_a_continued_run_repeats_only_what_has_failed(tmp_path):
     def run(*command):
         return subprocess.run(

@@ -14,7 +14,7 @@ from lab import cache, packages, seed
 from lab.system import call, write
 from support.install.builds import CACHE, built
 from support.install.machine import in_new_machine, outside_the_lab
-from support.install.main_job import migrate_with_progress, open_board
+from support.install.main_job import drag_on_the_board, migrate_with_progress
 from support.paths import ROOT
 
 pytestmark = pytest.mark.dist
@@ -46,7 +46,7 @@ def test_the_deb_on_debian_13(debian, settled_lab):
     assert debian.run("/opt/vmferry/libexec/python", "-c", "import libvirt").returncode == 0
     assert debian.run("vmferry", "status", "alpha").stderr == ""
     migrate_with_progress(settled_lab, debian.command("vmferry"), "charlie", "alpha")
-    open_board(debian.command("vmferry"))
+    drag_on_the_board(settled_lab, debian.command("vmferry", "alpha"), "alpha")
 
 
 SIGN = """
@@ -96,7 +96,7 @@ def test_the_archive_with_nothing_but_glibc_2_28_and_a_shell(tools, settled_lab,
         root / "trace",
     ]
     migrate_with_progress(settled_lab, [*strace, *vmferry], "charlie", "alpha")
-    open_board(vmferry)
+    drag_on_the_board(settled_lab, [*vmferry, "alpha"], "alpha")
 
     trace = (root / "trace").read_text()
     assert "libgnutls" in trace and "openssl.cnf" in trace

@@ -10,7 +10,7 @@ import pytest
 from lab import releases
 from lab.system import call, wait, write
 from support.install.machine import HOME, in_new_machine, packages_of_the_readme
-from support.install.main_job import migrate_with_progress, open_board
+from support.install.main_job import drag_on_the_board, migrate_with_progress
 from support.paths import ROOT
 from support.waiting import PATIENCE_S
 
@@ -62,7 +62,7 @@ def test_the_main_job(operator, settled_lab, vmferry):
 
     wait(sees_all, PATIENCE_S, "libvirt answers on all nodes")
     migrate_with_progress(settled_lab, operator.command(vmferry), "charlie", "alpha")
-    open_board(operator.command(vmferry))
+    drag_on_the_board(settled_lab, operator.command(vmferry, "alpha"), "alpha")
 
 
 def test_the_doctor(operator):

@@ -19,8 +19,9 @@ import pytest
 from lab import Lab
 from lab.system import wait
 from support import pythons
+from support.install.main_job import drag_on_the_board
+from support.install.wheel import install_wheel
 from support.live.hanging import clients, halted_libvirtd
-from support.terminal import Terminal
 from support.waiting import PATIENCE_S
 
 WITHIN_S = 3.0
@@ -38,11 +39,11 @@ class Operator:
 
     def __init__(self, lab: Lab, version: str, home: Path) -> None:
         self._options = (*lab.login_options, "alpha")
-        self._vmferry = pythons.vmferry(version)
+        self._vmferry = str(pythons.vmferry(version))
         self.environment = {"PATH": "/usr/bin:/bin", "HOME": str(home)}
 
     def argv(self, *words: str) -> tuple[str, ...]:
-        return (*self._vmferry, *words, *self._options)
+        return (self._vmferry, *words, *self._options)
 
     @contextmanager
     def running(self, *words: str) -> Iterator[subprocess.Popen[str]]:
@@ -134,15 +135,12 @@ def test_migrate_ends(operators: dict[str, Operator], settled_lab: Lab) -> None:
 
 
 @each_python
-def test_the_board_ends(operator: Operator) -> None:
-    with Terminal(operator.argv(), operator.environment) as terminal:
-        terminal.until(lambda text: text.count(" GiB") >= 3, "the memory of each node")
-        terminal.type("q")
-        asked_at = time.monotonic()
-        assert terminal.end() == 0
-        took_s = time.monotonic() - asked_at
-    assert took_s < WITHIN_S * max(1.0, os.getloadavg()[0] / (os.cpu_count() or 1))
-    assert "Traceback" not in terminal.written
+def test_the_installed_board_moves_a_dragged_vm_and_ends(
+    operator: Operator, version: str, settled_lab: Lab, tmp_path: Path
+) -> None:
+    vmferry = install_wheel(pythons.python(version), tmp_path / "installed")
+    board = [vmferry, *settled_lab.login_options, "alpha"]
+    drag_on_the_board(settled_lab, board, "charlie", operator.environment)
 
 
 def test_with_a_halted_libvirtd_everything_ends_too(

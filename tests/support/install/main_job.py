@@ -4,7 +4,9 @@ import json
 import re
 import subprocess
 
+from support.engine.aftermath import configuration
 from support.install.machine import ENVIRONMENT
+from support.mouse import drag
 from support.terminal import Terminal
 
 
@@ -15,15 +17,24 @@ def migrate_with_progress(lab, vmferry, target, *options):
     moved = subprocess.run(command, input="", capture_output=True, text=True, env=ENVIRONMENT)
     assert moved.returncode == 0, moved.stdout + moved.stderr
     assert re.search(r'"remaining_bytes": [1-9]', moved.stdout), moved.stdout
-    assert lab.where("web1") == target
-    after = lab.wait_guest("web1", after_ticks=before.ticks + 2)
-    assert (after.boot_id, after.boots) == (before.boot_id, before.boots)
+    _assert_runs_on(lab, target, before)
     return [json.loads(line) for line in moved.stdout.splitlines()]
 
 
-def open_board(vmferry):
-    with Terminal([*vmferry, "alpha"], ENVIRONMENT) as terminal:
-        terminal.until_sees("web1")
-        terminal.until_sees("quorum")
+def drag_on_the_board(lab, board, target, environment=ENVIRONMENT):
+    """Drag web1 with the mouse, and quit. `board`: the words that open the board on the lab."""
+    before, configured = lab.guest("web1"), configuration(lab)
+    assert lab.where("web1") != target
+    with Terminal(board, environment) as terminal:
+        drag(terminal, "web1", target)
         terminal.type("q")
         assert terminal.end() == 0
+    assert "Traceback" not in terminal.written
+    _assert_runs_on(lab, target, before)
+    assert configuration(lab) == configured
+
+
+def _assert_runs_on(lab, node, before):
+    assert lab.where("web1") == node
+    after = lab.wait_guest("web1", after_ticks=before.ticks + 2)
+    assert (after.boot_id, after.boots) == (before.boot_id, before.boots)

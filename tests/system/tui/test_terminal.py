@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import os
-import shutil
-import sys
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from pathlib import Path
@@ -12,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from support.console_font import IN_EVERY_FONT
+from support.paths import PROGRAM
 from support.terminal import Terminal
 from tui.terminal.filters import CONSOLE_GLYPHS
 
@@ -20,13 +19,11 @@ Start = Callable[..., Terminal]
 
 @pytest.fixture
 def start(tmp_path: Path) -> Iterator[Start]:
-    command = shutil.which("vmferry", path=str(Path(sys.executable).parent))
-    assert command is not None, "the console script is not installed"
     with ExitStack() as started:
 
         def run(*arguments: str, **environment: str) -> Terminal:
             known = {"PATH": os.environ["PATH"], "HOME": str(tmp_path)}
-            terminal = Terminal([command, *arguments], {**known, **environment})
+            terminal = Terminal([PROGRAM, *arguments], {**known, **environment})
             return started.enter_context(terminal)
 
         yield run
@@ -35,36 +32,14 @@ def start(tmp_path: Path) -> Iterator[Start]:
 DEMO = ("demo", "--seed", "1", "--scenario", "calm", "--nodes", "3", "--vms", "12", "--speed", "20")
 
 
-def test_a_drag_with_a_real_mouse_moves_a_vm_in_the_demo(start: Start) -> None:
+def test_the_mouse_is_released_to_the_terminal_and_taken_back(start: Start) -> None:
     terminal = start(*DEMO)
-    terminal.until_sees("web1")
-    x, y = terminal.at("web1")
-    to, head = terminal.at("bravo")
-    assert not to <= x < to + 30, "it is there already"
-
-    terminal.type(f"\x1b[<0;{x};{y}M")
-    for step in range(1, 11):
-        terminal.type(f"\x1b[<32;{x + (to - x) * step // 10};{y + (head + 1 - y) * step // 10}M")
-    terminal.until_sees("LIVE")
-    terminal.type(f"\x1b[<0;{to};{head + 1}m")
-
-    terminal.until_sees("Move web1 to bravo")
-    terminal.until_sees("d Details")
-    assert "LIVE" in terminal.text
-    terminal.type("\r")
-
-    terminal.until_sees("web1 is now running on bravo: ")
-    terminal.until(lambda text: "d Details" not in text, "closed")
+    terminal.until_sees("● web1")
     terminal.type("M")
     terminal.until_sees("mouse released")
     assert not terminal.screen.mode & {1000 << 5, 1003 << 5, 1006 << 5}, "the terminal has it"
     terminal.type("M")
     terminal.until(lambda _: 1003 << 5 in terminal.screen.mode, "taken back")
-    left, _ = terminal.at("╭─ ● bravo")
-    terminal.until(lambda _: terminal.at(" web1")[0] >= left, "in the column of bravo")
-    terminal.until(lambda text: "Moving web1" not in text, "the end of the closing check")
-    terminal.type("q")
-    assert terminal.end() == 0
 
 
 def test_no_bytes_from_a_terminal_end_the_board(start: Start) -> None:
@@ -155,7 +130,7 @@ def test_without_colours_an_error_is_bold_and_reversed(start: Start) -> None:
 
 @pytest.mark.parametrize("size", [(80, 24), (120, 40)], ids=str)
 def test_the_first_board_stays_where_it_is(tmp_path: Path, size: tuple[int, int]) -> None:
-    argv = [sys.executable, "-m", "tui.cli", *DEMO]
+    argv = [PROGRAM, *DEMO]
     with Terminal(argv, {"HOME": str(tmp_path)}, columns=size[0], lines=size[1]) as terminal:
         terminal.until_sees("● web1")
         first = terminal.at("● web1")
