@@ -107,7 +107,7 @@ class End(StrEnum):
 class Closed(msgspec.Struct, frozen=True, tag="closed"):
     at: float
     outcome: str
-    """Only for people."""
+    """Only for people, except that `why` reads the "on NODE" of a rescue."""
     end: End | None = None
     """`None` on disk before there was this field."""
 

@@ -7,8 +7,8 @@ journal of this user has it.
 from __future__ import annotations
 
 from backends.journal.intents import RescueIntent
-from backends.journal.store import Journal, Note
-from backends.model.cluster import Cluster, VMState
+from backends.journal.store import Closed, Journal, Note
+from backends.model.cluster import Cluster
 from backends.model.explanation import Explanation
 from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
@@ -34,31 +34,37 @@ def with_own_abort(found: Explanation, journal: Journal, cluster: Cluster) -> Ex
         event is not None and not _is_trace_of_rescue(event, found.subject)
     ):
         return found
-    intent = _find_last_rescue(journal, cluster, found.subject)
-    if intent is None:
+    rescue = _find_last_rescue(journal, cluster, found.subject)
+    if rescue is None:
         return found
+    intent, node = rescue
     if intent.kind not in _ABORTS:
-        return _mention_rescue(found, intent, cluster)
+        return found if node is None else _mention_rescue(found, intent)
     if event is None or abs(event.at - intent.at) <= _LASTS_S:
-        return _explain_abort(found, intent, cluster)
+        return _explain_abort(found, intent, node)
     return found
 
 
-def _find_last_rescue(journal: Journal, cluster: Cluster, vm: str) -> RescueIntent | None:
-    """Return this user's last finished rescue of the VM that has sent a command."""
+def _find_last_rescue(
+    journal: Journal, cluster: Cluster, vm: str
+) -> tuple[RescueIntent, str | None] | None:
+    """Return this user's last finished rescue of the VM that has sent a command, and the node on
+    which it left the guest running, if the journal names one."""
     for intent, lines in journal.finished_entries(cluster):
         if not isinstance(intent, RescueIntent) or intent.vm != vm:
             continue
         has_sent = any(isinstance(line, Note) and line.command for line in lines)
         if has_sent and intent.kind in (*_ABORTS, *_RESCUED):
-            return intent
+            outcome = lines[-1].outcome if isinstance(lines[-1], Closed) else ""
+            is_placed = outcome.startswith("on ") and outcome != "on None"
+            return intent, outcome.removeprefix("on ") if is_placed else None
     return None
 
 
-def _mention_rescue(found: Explanation, intent: RescueIntent, cluster: Cluster) -> Explanation:
+def _mention_rescue(found: Explanation, intent: RescueIntent) -> Explanation:
     """Add to the explanation of a failed migration that the operator has stepped in."""
     event = found.event
-    if event is None or not event.kind.startswith(_FAILED) or not _is_running(cluster, intent.vm):
+    if event is None or not event.kind.startswith(_FAILED):
         return found
     # A guard begins before the failure, a recovery after it.
     earliest = event.at - _LASTS_S if intent.kind == RescueMode.GUARD else event.at
@@ -67,22 +73,20 @@ def _mention_rescue(found: Explanation, intent: RescueIntent, cluster: Cluster) 
     return replace(found, summary=f"{found.summary}. {_RESCUED[intent.kind]}")
 
 
-def _is_running(cluster: Cluster, name: str) -> bool:
-    """Return whether the VM exists, and is running."""
-    vm = cluster.vm(name)
-    return vm is not None and vm.state is VMState.RUNNING
-
-
 def _is_trace_of_rescue(event: Entry, vm: str) -> bool:
     """Return whether a rescue of this VM would leave such an event behind."""
     return event.vm == vm and (event.kind in _TRACES or event.kind.startswith(_FAILED))
 
 
-def _explain_abort(found: Explanation, intent: RescueIntent, cluster: Cluster) -> Explanation:
-    """Return an explanation whose only event is the operator's abort."""
-    vm, what = cluster.vm(intent.vm), f"the migration of {intent.vm} to {intent.target}"
-    text = f"you aborted {what}"
-    if vm is not None and vm.node == intent.target:
+def _explain_abort(found: Explanation, intent: RescueIntent, node: str | None) -> Explanation:
+    """Return an explanation whose only event is the operator's abort, which left the guest on
+    `node`."""
+    what = f"the migration of {intent.vm} to {intent.target}"
+    if node is None:
+        text = f"you tried to abort {what}, but the journal does not say whether that worked"
+    elif node == intent.source:
+        text = f"you aborted {what}"
+    else:
         text = f"you tried to abort {what}, but it had already arrived"
     told = Entry(
         intent.at, KIND, Severity.NEUTRAL, text, intent.vm, intent.source, target=intent.target

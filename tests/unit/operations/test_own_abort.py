@@ -1,0 +1,60 @@
+"""`why` tells of a rescue as the journal has it, wherever the VM is now."""
+
+from __future__ import annotations
+
+import pytest
+
+from backends.clusters.simulated import SimulatedBackend
+from backends.journal.intents import RescueIntent
+from backends.journal.store import Journal
+from backends.model.explanation import Explanation
+from backends.model.timeline import Entry, Severity
+from backends.operations.supervising.rescue.own_abort import with_own_abort
+
+AT = 1_800_000_000.0
+FAILED = "its migration failed"
+TRIED = "you tried to abort the migration of web1 to {target}"
+UNKNOWN = f"{TRIED}, but the journal does not say whether that worked"
+
+
+async def explain(directory, kind, source, target, outcome):
+    """web1 is running on alpha now."""
+    async with SimulatedBackend(3, 12, speed=0, scenario="calm") as backend:
+        cluster, journal = backend.cluster, Journal(directory)
+    assert cluster.vm("web1").node == "alpha"
+    entry = journal.create_entry(
+        RescueIntent(
+            kind=kind, cluster=cluster.name, vm="web1", source=source, target=target, at=AT
+        )
+    )
+    entry.note("aborting", "stop copying web1", command="virsh domjobabort web1")
+    entry.close(outcome)
+    event = Entry(AT, "migrate_to-failed", Severity.BAD, FAILED, "web1", source)
+    found = Explanation("web1", event, (event,), summary=FAILED)
+    return with_own_abort(found, journal, cluster).summary
+
+
+@pytest.mark.parametrize(
+    ("source", "target", "outcome", "told"),
+    [
+        ("bravo", "alpha", "on bravo", "you aborted the migration of web1 to alpha"),
+        ("alpha", "bravo", "on bravo", f"{TRIED}, but it had already arrived"),
+        ("alpha", "bravo", "nothing left to do", UNKNOWN),
+        ("bravo", "alpha", "taken out of maintenance by somebody else", UNKNOWN),
+    ],
+)
+async def test_an_abort_is_told_as_it_ended(tmp_path, source, target, outcome, told):
+    assert await explain(tmp_path, "abort", source, target, outcome) == told.format(target=target)
+
+
+@pytest.mark.parametrize(
+    ("outcome", "told"),
+    [
+        ("on bravo", f"{FAILED}. You recovered it"),
+        ("on None", FAILED),
+        ("restarted", FAILED),
+        ("blocked again", FAILED),
+    ],
+)
+async def test_only_a_recovery_that_worked_is_told(tmp_path, outcome, told):
+    assert await explain(tmp_path, "recover", "bravo", "alpha", outcome) == told
