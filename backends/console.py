@@ -36,6 +36,7 @@ class GuestConsole:
         self._open: dict[str, Console] = {}
         self._next_at: dict[str, float] = {}
         self._problem: VmferryError | None = None
+        self.has_opened = False
 
     @property
     def node(self) -> str | None:
@@ -44,12 +45,15 @@ class GuestConsole:
 
     @property
     def state(self) -> str:
-        """Where it is open, or why it is not."""
-        if self.node is not None:
-            return f"on {self.node}"
+        """Where it is open."""
+        return "not open" if self.node is None else f"on {self.node}"
+
+    @property
+    def problem(self) -> VmferryError | None:
+        """Why it is not open; `None` if it is, or if no attempt has failed."""
         if not self._places():
-            return "not open: the VM is not running"
-        return "not open yet" if self._problem is None else f"not open: {self._problem}"
+            return VmferryError(f"{self._vm} is not running")
+        return self._problem if self.node is None else None
 
     async def follow(self) -> None:
         """Read until cancelled. Then no stream is left open."""
@@ -83,7 +87,7 @@ class GuestConsole:
         try:
             async with self._backend.console(self._vm, node) as console:
                 self._open[node] = console
-                self._problem = None
+                self._problem, self.has_opened = None, True
                 while data := await console.read():
                     if arrives:
                         await asyncio.sleep(HAND_OVER_S)
@@ -108,6 +112,9 @@ def _places(cluster: Cluster, name: str) -> Iterator[str]:
 
 class NodeShell:
     """Like `GuestConsole`, for a shell on a terminal of this `size`."""
+
+    problem = None
+    """A shell is tried only once, so `follow` raises its error."""
 
     def __init__(
         self, backend: Backend, node: str, size: tuple[int, int], receive: Callable[[bytes], None]

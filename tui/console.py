@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import partial
 from typing import Any
 
 from backends.console import GuestConsole
@@ -35,7 +34,12 @@ class ConsoleApp(VmferryApp):
             self._failed(error)
             self.exit()
             return
-        connect, read_only = partial(GuestConsole, self.backend, vm), self.backend.writer is None
-        screen = ConsoleScreen(f"Console of {vm}", GuestTerminal(), connect, read_only=read_only)
-        await self.push_screen_wait(screen)
+        terminal, read_only = GuestTerminal(), self.backend.writer is None
+        guest = GuestConsole(self.backend, vm, terminal.receive)
+        screen = ConsoleScreen(f"Console of {vm}", terminal, lambda _: guest, read_only=read_only)
+        try:
+            await self.push_screen_wait(screen)
+        finally:  # also if a key quits the whole app
+            if not guest.has_opened and (problem := guest.problem):
+                self._failed(problem)
         await self.action_quit()

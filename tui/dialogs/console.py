@@ -12,6 +12,7 @@ from textual.containers import Vertical, VerticalScroll
 from textual.content import Content
 from textual.events import Key, Paste
 from textual.reactive import var
+from textual.widgets import Static
 
 from backends.model.errors import VmferryError
 from backends.model.keys import spell_key
@@ -34,6 +35,9 @@ class OpenConsole(Protocol):
 
     @property
     def state(self) -> str: ...
+
+    @property
+    def problem(self) -> VmferryError | None: ...
 
     async def follow(self) -> None: ...
 
@@ -70,12 +74,14 @@ class ConsoleScreen(Modal[None]):
         self._guest = connect(terminal.receive)
         self._read_only = read_only
         self._changed = False
-        self._told = ("", "")
-        """Title and keys as they are on the screen."""
+        self._told = ("", "", "")
+        """Title, keys and problem as they are on the screen."""
 
     def compose(self) -> ComposeResult:
-        with Vertical(id="dialog"), VerticalScroll(can_focus=False):
-            yield ConsoleText(self._terminal)
+        with Vertical(id="dialog"):
+            yield Static(id="problem")
+            with VerticalScroll(can_focus=False):
+                yield ConsoleText(self._terminal)
 
     def on_mount(self) -> None:
         self.run_worker(self._follow(), group="console", exit_on_error=False)
@@ -118,7 +124,7 @@ class ConsoleScreen(Modal[None]):
             body.anchor(is_long)
 
     def _tell_what_is_below(self) -> None:
-        """Where the console is, and the keys that work now."""
+        """Where the console is or why it is not open, and the keys that work now."""
         title = f"{self._heading}, {self._guest.state}"
         if self.typing:
             stop = spell_key(STOP_TYPING)
@@ -126,8 +132,12 @@ class ConsoleScreen(Modal[None]):
         else:
             types = "" if self._read_only else "t: type  ·  "
             keys = f"{types}↑ ↓: scroll  ·  y: copy all  ·  Esc: close"
-        if self._told != (title, keys):
-            self._told = (title, keys)
+        problem = str(self._guest.problem or "")
+        if self._told != (title, keys, problem):
+            self._told = (title, keys, problem)
+            notice = self.query_one("#problem", Static)
+            notice.update(Content(escape_control(problem)))
+            notice.display = bool(problem)
             dialog = self.query_one("#dialog")
             dialog.border_title, dialog.border_subtitle = Content(escape_control(title)), keys
 

@@ -220,8 +220,9 @@ class Watcher:
         if isinstance(self._client, VirshClient):
             raise Refused(
                 "a console needs libvirt-python, which is not installed here",
-                fix="add it, as with `pipx inject vmferry libvirt-python`, or use `virsh console`"
-                f" on {self._node}",
+                fix=f"run `virsh console {domain}` as root on {self._node}, or add the library with"
+                " `pipx inject vmferry libvirt-python` and start vmferry again. That needs gcc,"
+                " pkg-config, and the headers of libvirt and Python",
             )
         return domain_console(self._client, domain, read_only=read_only)
 

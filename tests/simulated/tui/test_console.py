@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import re
 
+import pytest
 from textual.containers import VerticalScroll
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
-from backends.model.errors import VmferryError
+from backends.model.errors import Refused, VmferryError
 from support.app_operator import Operator, at_the_app
-from support.app_scene import arrived, colleague_moves
+from support.app_scene import arrived, colleague_moves, tell, vm_of
 from support.waiting import until
 from tui.console import ConsoleApp
 from tui.dialogs.console import ConsoleScreen
@@ -117,3 +118,60 @@ async def test_the_command_says_that_there_is_no_such_vm(
     async with ConsoleApp("wbe1", errors.append, backend, journal).run_test():
         await until(lambda: errors, "the error")
     assert "did you mean web1" in str(errors[0])
+
+
+ADVICE = "ask for [b]help[/b], " + "and then wait, " * 8 + "or use `virsh console web1` on alpha"
+
+
+def refuse_console(vm: str, node: str) -> None:
+    raise Refused("a console needs something that is not installed here", fix=ADVICE)
+
+
+async def test_the_whole_error_is_shown_until_the_console_opens(
+    backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    errors: list[VmferryError] = []
+    monkeypatch.setattr(backend, "console", refuse_console)
+    app = ConsoleApp("web1", errors.append, backend, journal)
+    async with app.run_test(size=(80, 24)) as pilot:
+        operator = Operator(app, pilot, backend)
+        await operator.until_sees("a console needs something")
+        assert f"not installed here — {ADVICE}" in " ".join(operator.screen_text().split())
+        monkeypatch.delattr(backend, "console")
+        await operator.until_sees("tick=")
+        await operator.until(lambda: not operator.sees("a console needs"), "the error is gone")
+        await operator.press("escape")
+        await until(lambda: not app.is_running, "it has ended")
+    assert not errors
+
+
+@pytest.mark.parametrize("key", ["escape", "ctrl+q"])
+async def test_the_command_fails_if_the_console_never_opened(
+    backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch, key: str
+) -> None:
+    errors: list[VmferryError] = []
+    monkeypatch.setattr(backend, "console", refuse_console)
+    app = ConsoleApp("web1", errors.append, backend, journal)
+    async with app.run_test() as pilot:
+        operator = Operator(app, pilot, backend)
+        await operator.until_sees("a console needs something")
+        await operator.press(key)
+        await until(lambda: not app.is_running, "it has ended")
+    assert [error.fix for error in errors] == [ADVICE]
+
+
+async def test_the_command_fails_if_the_vm_never_ran(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    errors: list[VmferryError] = []
+    app = ConsoleApp("web1", errors.append, backend, journal)
+    async with at_the_app(backend, journal) as operator:
+        stop = ("--meta", "--set-parameter", "target-role", "--parameter-value", "Stopped")
+        tell(operator, "crm_resource", "--resource", "web1", *stop)
+        await operator.until(lambda: vm_of(operator, "web1").node is None, "stopped")
+    async with app.run_test() as pilot:
+        operator = Operator(app, pilot, backend)
+        await operator.until_sees("is not running")
+        await operator.press("escape")
+        await until(lambda: not app.is_running, "it has ended")
+    assert [error.what for error in errors] == ["web1 is not running"]
