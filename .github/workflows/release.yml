@@ -43,7 +43,7 @@ jobs:
       - name: Drag a VM with the archive that was built
         run: |
           tar -xf dist/vmferry-*.tar.xz -C "$RUNNER_TEMP"
-          VMFERRY_TEST_PROGRAM=$(echo "$RUNNER_TEMP"/vmferry-*/bin/vmferry) \
+          VMFERRY_PYTHONS='' VMFERRY_TEST_PROGRAM=$(echo "$RUNNER_TEMP"/vmferry-*/bin/vmferry) \
             .venv/bin/pytest tests/system/tui/test_drag.py
       - name: Require the tag's release and commit in the version
         run: ls "dist/vmferry-${GITHUB_REF_NAME#v}+"*".g$(git rev-parse HEAD | cut -c 1-8)-"*.whl

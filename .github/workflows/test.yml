@@ -39,4 +39,4 @@ jobs:
         with:
           persist-credentials: false
       - run: make test PYTHON=/usr/local/bin/python${{ matrix.python }}
-      - run: .venv/bin/pytest tests/system/tui/test_drag.py
+      - run: VMFERRY_PYTHONS=${{ matrix.python }} .venv/bin/pytest tests/system/tui/test_drag.py

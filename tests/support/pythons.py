@@ -2,12 +2,13 @@
 
 `make test-system` and `make test-lab` make one for the version that the packages bundle, and
 `make pythons` one for each that `pyproject.toml` lists. `VMFERRY_PYTHONS="3.12 3.13"` names those
-that a run must have: one that is missing fails its tests.
+that a run must have, in place of the bundled one: one that is missing fails its tests.
 """
 
 from __future__ import annotations
 
 import os
+import re
 import sys
 from pathlib import Path
 
@@ -16,6 +17,8 @@ import pytest
 from support.paths import PROGRAM, ROOT
 
 THIS = f"{sys.version_info.major}.{sys.version_info.minor}"
+BUNDLED = re.search(r'^PYTHON = "(.*)"', (ROOT / "packaging/toolchain.py").read_text(), re.M)[1]
+REQUIRED = os.environ.get("VMFERRY_PYTHONS", BUNDLED).split()
 _ENVIRONMENTS = {
     library.name.removeprefix("python"): library.parents[1]
     for library in ROOT.glob(".venv*/lib/python3.*")
@@ -24,8 +27,7 @@ _ENVIRONMENTS = {
 
 def versions() -> list[str]:
     """This Python's, those of the environments that are there, and those that must be."""
-    required = os.environ.get("VMFERRY_PYTHONS", "").split()
-    return sorted({THIS, *_ENVIRONMENTS, *required}, key=_number)
+    return sorted({THIS, *_ENVIRONMENTS, *REQUIRED}, key=_number)
 
 
 def python(version: str) -> Path:

@@ -1,4 +1,4 @@
-"""From Python 3.12 on, a task can begin while it is being created. These tests need such a Python."""
+"""From Python 3.12 on, a task can begin while it is created. These tests need such a Python."""
 
 import asyncio
 from unittest.mock import Mock

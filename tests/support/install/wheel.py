@@ -14,8 +14,8 @@ def install_wheel(python: Path, directory: Path) -> Path:
     run = partial(outside_the_lab, partial(subprocess.run, cwd=ROOT, check=True))
     run([sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", directory])
     (wheel,) = directory.glob("*.whl")
-    run([python, "-m", "venv", "--without-pip", directory / "venv"])
-    pip = [sys.executable, "-m", "pip", "--quiet", "--python", directory / "venv/bin/python"]
+    run([python, "-m", "venv", directory / "venv"])
+    pip = [directory / "venv/bin/pip", "--quiet"]
     run([*pip, "install", "--require-hashes", "--requirement", "requirements/libvirt.txt"])
     run([*pip, "install", "--no-index", wheel])
     return directory / "venv/bin/vmferry"
