@@ -12,6 +12,7 @@ from backends.model.cluster_shell import in_shell
 from backends.model.commands.node_commands import MARK_TIME, unmark_for_reboot
 from backends.model.errors import Refused
 from backends.model.record import Life, Record, describe_settings
+from backends.model.replace import replace
 
 _LIVES = {
     Life.RUNNING: "is running",
@@ -19,6 +20,7 @@ _LIVES = {
     Life.UNKNOWN: "may have been abandoned",
     Life.NOT_ASKED: "may still be running",
 }
+_GO_ON = "vmferry rolling-reboot --continue"
 _MOST_NAMED = 3
 _REBOOTED_WITHIN_S = 4 * 3600.0
 """A rolling reboot gives no sign of life while it pauses, so only its age tells."""
@@ -60,6 +62,24 @@ def advise_on_record(cluster: Cluster, record: Record) -> Step:
     return Step(f"revert it{when}", shlex.join(("vmferry", "clear", name)), "c")
 
 
+def advise_on_reboot(cluster: Cluster, record: Record) -> Step | None:
+    """Return the step that continues a rolling reboot, if the operator of this leftover record has
+    one that is unfinished. Reverting the record alone would leave it so."""
+    if record.unreadable is not None or record.is_of_release:
+        return None
+    marks = filter(None, (node.rolling_reboot for node in cluster.nodes))
+    if not any(mark.startswith(f"{record.by} since ") for mark in marks):
+        return None
+    return Step("continue the unfinished rolling reboot, if you started it", _GO_ON, "Z")
+
+
+def _list_steps(cluster: Cluster, record: Record) -> tuple[Step, ...]:
+    revert = advise_on_record(cluster, record)
+    if (go_on := advise_on_reboot(cluster, record)) is None:
+        return (revert,)
+    return go_on, replace(revert, text=f"or only {revert.text}")
+
+
 def advise_on_unreadable(record: Record) -> str:
     """Say how to get rid of a record that this release leaves alone."""
     if record.unreadable is not None and record.unreadable.is_later:
@@ -97,7 +117,7 @@ def judge_leftovers(cluster: Cluster) -> Iterator[Problem]:
             vm.id if vm else None,
             fault=_name_fault(record),
             meaning=describe_cost(record),
-            steps=(advise_on_record(cluster, record),),
+            steps=_list_steps(cluster, record),
         )
     for node in cluster.nodes:
         if (mark := node.rolling_reboot) and _is_overdue(mark, cluster.taken_at):
@@ -110,7 +130,7 @@ def judge_leftovers(cluster: Cluster) -> Iterator[Problem]:
                 fault=f"rolling reboot of {mark}",
                 meaning="nobody else can start a rolling reboot",
                 steps=(
-                    Step("continue it, if you started it", "vmferry rolling-reboot --continue"),
+                    Step("continue it, if you started it", _GO_ON),
                     Step("or remove its mark", unmark),
                 ),
             )
@@ -119,7 +139,7 @@ def judge_leftovers(cluster: Cluster) -> Iterator[Problem]:
 def judge_left_off(vm: str) -> Problem:
     """Return the problem of a VM that a rolling reboot shut down before it paused or stopped."""
     steps = (
-        Step("continue the rolling reboot", "vmferry rolling-reboot --continue", "Z"),
+        Step("continue the rolling reboot", _GO_ON, "Z"),
         Step("or end it and start the VM", "vmferry rolling-reboot --end --start"),
     )
     text = f"{vm} is OFF until the rolling reboot continues"

@@ -19,6 +19,7 @@ from backends.pacemaker.cib import records
 from backends.pacemaker.cib.editor import without_temporary_settings
 from backends.pacemaker.cib.locations import is_cli_constraint
 from backends.pacemaker.cib.parser import VMResource
+from backends.pacemaker.config.nvpairs import INFINITY, score_of
 from backends.pacemaker.xml import parse
 
 UTILIZATION = "utilization"
@@ -386,6 +387,22 @@ def _needs(old: Mapping[str, str], new: Mapping[str, str]) -> str:
     return f"needs {' and '.join(told)}"
 
 
+def _placement_text(element: etree._Element) -> str:
+    """What a location constraint, or one of its rules, does to its resource."""
+    said = element.get("score")
+    score = score_of(said) if said else None
+    where = element.get("node") or "the nodes that match its rule"
+    if not score:
+        strength = said or element.get("score-attribute")
+        return f"has a score on {where}" + (f" ({strength})" if strength else "")
+    owners = (element, *element.iterancestors("rsc_location"))
+    role = next(filter(None, (each.get("role") for each in owners)), "")
+    when = " when promoted" if role.casefold() in ("promoted", "master") else ""
+    if score == -INFINITY:
+        return f"is banned from {where}{when}"
+    return f"{'avoids' if score < 0 else 'prefers'} {where}{when} ({said})"
+
+
 def _constraint_text(element: etree._Element) -> str:
     """What a constraint says, in one phrase."""
     get, score = element.get, element.get("score") or element.get("kind")
@@ -393,8 +410,9 @@ def _constraint_text(element: etree._Element) -> str:
     listed = ", ".join(ref.get("id", "") for ref in element.iter("resource_ref"))
     match element.tag:
         case "rsc_location":
-            where = get("node") or "the nodes that match its rule"
-            return f"{get('rsc') or get('rsc-pattern') or listed} on {where}{strength}"
+            subject = get("rsc") or get("rsc-pattern") or listed
+            places = map(_placement_text, element.findall("rule") or [element])
+            return f"{subject} {' and '.join(dict.fromkeys(places))}"
         case "rsc_colocation":
             both = f"{get('rsc')} and {get('with-rsc')}" if get("rsc") else listed
             apart = (score or "").startswith("-")

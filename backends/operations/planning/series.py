@@ -125,8 +125,9 @@ def _merge_briefings(
     replaced = {remark for part in parts for remark in describe_actions(cluster, part.work.actions)}
     briefing = Briefing(effects=describe_actions(cluster, actions))
     for part in parts:
+        told = {*replaced, *briefing.effects}
         briefing = briefing.plus(
-            effects=[remark for remark in part.briefing.effects if remark not in replaced],
+            effects=[remark for remark in part.briefing.effects if remark not in told],
             warnings=part.briefing.warnings,
             not_checked=part.briefing.not_checked,
         )

@@ -9,7 +9,7 @@ import click
 
 from backends.analysis.health.assessment import judge_health
 from backends.analysis.health.causes import Errors
-from backends.analysis.health.leftovers import advise_on_record, describe_record
+from backends.analysis.health.leftovers import advise_on_reboot, advise_on_record, describe_record
 from backends.analysis.health.problems import Assessment, Health, HealthInputs, Problem, ProblemKind
 from backends.analysis.health.sightings import sighting_text
 from backends.analysis.hosts import list_missed_sources, needs_libvirt
@@ -273,6 +273,8 @@ def _operations(cluster: Cluster) -> Iterator[str]:
     for record in cluster.records:
         advice = advise_on_record(cluster, record)
         step = f"; `{advice.command}` reverts it" if record.is_abandoned else ""
+        if record.is_abandoned and (go_on := advise_on_reboot(cluster, record)):
+            step += f", and `{go_on.command}` continues the unfinished rolling reboot"
         if record.unreadable and record.life is Life.ABANDONED:
             step = f"; {advice.text}"
         yield f"{describe_record(record)}{step}"

@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 
 from backends.analysis.health.leftovers import (
+    advise_on_reboot,
     advise_on_record,
     describe_cost,
     describe_record,
@@ -94,12 +95,15 @@ def judge(context: CheckContext) -> Iterator[Finding]:
                 yield from _judge_expiry(vm.id, resource)
     for record in list_leftovers(context.cluster):
         step = advise_on_record(context.cluster, record)
+        remark = step.text if record.unreadable else None
+        if go_on := advise_on_reboot(context.cluster, record):
+            remark = f"`{go_on.command}` continues the unfinished rolling reboot"
         yield Finding(
             Topic.RESOURCE,
             "abandoned operation",
             State.WARNING,
             describe_record(record),
-            with_reason(describe_cost(record), step.text if record.unreadable else None),
+            with_reason(describe_cost(record), remark),
             vm=record.resource if context.cluster.vm(record.resource) else None,
             fixes=(Fix((step.command,)),) if step.command else (),
             impact=UNPROTECTED,

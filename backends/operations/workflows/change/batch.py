@@ -126,9 +126,9 @@ def _list_warnings(cluster: Cluster, changes: Sequence[Change]) -> list[Remark]:
     for change in changes:
         is_covered = spec.warning and change.vm in vms
         if not is_covered:
-            texts.append(warning_of(cluster, change))
+            texts.append(warning_of(cluster, change, [each.vm for each in changes]))
     level = Level.HARM if spec.hazard else Level.CAUTION
-    return [Remark(text, level) for text in texts if text]
+    return [Remark(text, level) for text in dict.fromkeys(texts) if text]
 
 
 async def _draft_batch(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from msgspec import Struct
 
@@ -290,9 +290,9 @@ def find_restored_home(steps: Iterable[Step]) -> str | None:
     return next((step.node for step in steps if step.until == Outcome.PREFERRED), None)
 
 
-def warning_of(cluster: Cluster, change: Change) -> str:
+def warning_of(cluster: Cluster, change: Change, started: Collection[str] = ()) -> str:
     """Return the warning at the top of this change's plan, such as that the guest is rebooted; it
-    may be empty."""
+    may be empty. `started`: what is started together with it."""
     name, resource = change.name, cluster.resource(change.vm)
     if change.kind is ChangeKind.LIFT_PREFERENCE and (home := find_restored_home(change.steps)):
         return f"This restores the earlier preference of {name} for {home}."
@@ -302,6 +302,8 @@ def warning_of(cluster: Cluster, change: Change) -> str:
         if change.lifetime_s is None:
             return f"{text} until you remove the constraint."
         return f"{text} for {span_text(change.lifetime_s)}. After that, Pacemaker may move it."
+    if change.kind is ChangeKind.START and (vm := cluster.vm(change.vm)) is not None:
+        return vms.describe_left_off(cluster, vm, started)
     if resource is None or not SPECS[change.kind].stops_guest:
         return SPECS[change.kind].warning.format(name)
     if resource.is_fence_device:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from backends.analysis.health.causes import Errors, tell_cause, why_down
 from backends.analysis.hosts import why_no_libvirt
 from backends.analysis.states import standing_text, state_text
@@ -10,8 +12,9 @@ from backends.model.cluster import VM, Cluster, VMState
 from backends.model.commands import edit_marks, guest_commands, resource_commands
 from backends.model.commands.resource_commands import MAINTENANCE, restore_meta
 from backends.model.replace import replace
+from backends.model.text import all_of
 from backends.operations.workflows.change import resources
-from backends.operations.workflows.change.proofs import is_meant_to_stop
+from backends.operations.workflows.change.proofs import is_meant_to_stop, is_stopped_role, members
 from backends.operations.workflows.change.request import Request
 from backends.operations.workflows.change.resources import MANAGED, ROLE
 
@@ -42,6 +45,25 @@ def start(request: Request) -> Change | str:
             return resources.start_or_stop(replace(request, name=group.id))
     undo = Step(restore_meta(vm.id, ROLE, vm.own_target_role), Outcome.STOPPED)
     return request.change_vm(Step(command, Outcome.RUNNING), undo=undo)
+
+
+def describe_left_off(cluster: Cluster, vm: VM, started: Collection[str]) -> str:
+    """Name the members of the VM's group that its start leaves disabled, such as its address. The
+    text is empty if there are none. `started`: what is started together with it."""
+    group = cluster.resource(vm.group or "")
+    if group is None or group.id in started:
+        return ""
+    others = [each for each in members(cluster, group.id) if each.id not in (vm.id, *started)]
+    disabled = [each.id for each in others if is_stopped_role(each.own_target_role)]
+    inheriting = [each.id for each in others if group.is_disabled and not each.own_target_role]
+    if not (disabled or inheriting):
+        return ""
+    text = f"{all_of([*disabled, *inheriting])} in the group {group.id} will stay stopped."
+    if not group.is_disabled:
+        return f"{text} To change that, run `vmferry start {','.join(disabled)}`."
+    if not disabled:
+        return f"{text} To start the whole group, run `vmferry start {group.id}`."
+    return text
 
 
 def why_start_is_futile(cluster: Cluster, vm: VM, errors: Errors) -> str:

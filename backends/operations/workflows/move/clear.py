@@ -64,6 +64,12 @@ class Leftovers(Struct, frozen=True):
     edits: tuple[Command, ...]
     others: tuple[Constraint, ...]
     """Those that it keeps, and all of the other VMs that the abandoned operations were moving."""
+    also_removed: tuple[Constraint, ...] = ()
+    """Those that the edits remove from its group and from these other VMs."""
+
+    @property
+    def removed(self) -> tuple[Constraint, ...]:
+        return (*self.constraints, *self.also_removed)
 
 
 def find_abandoned(cluster: Cluster, name: str) -> tuple[Record, ...]:
@@ -140,18 +146,21 @@ async def _draft_clear(
     effects = list(describe_actions(cluster, actions))
     protective: tuple[str, ...] = ()
     deliberate: tuple[str, ...] = ()
+    confined: list[Remark] = []
     if vm is not None:
         vm = replace(vm, constraints=constraints)
         findings = context.report.findings if context.report else ()
         protective = tuple(why_bans_protect(vm, findings))
         deliberate = tuple(_warn_of_deliberate(vm))
-        effects += _describe_constraints(context, vm)
-        effects += [Remark(each.text, Level.CAUTION) for each in confined_by_bans(cluster, [vm])]
+        confined = [Remark(each.text, Level.CAUTION) for each in confined_by_bans(cluster, [vm])]
+    removed = _list_removed_by(edits, cluster, abandoned)
+    also_removed = tuple(each for each in removed if each not in constraints)
+    effects += (*_describe_constraints(context, (*constraints, *also_removed)), *confined)
     what = "leftover settings" if abandoned else "constraints"
     of_others = tuple(_list_constraints_of_others(cluster, name, abandoned))
     return Proposal(
         context=context,
-        plan=Leftovers(constraints, edits, (*kept, *of_others)),
+        plan=Leftovers(constraints, edits, (*kept, *of_others), also_removed),
         run=_run_clear,
         goal=partial(_list_remaining, name, (*kept, *filter(None, [restored]))),
         name=name,
@@ -188,6 +197,21 @@ def _list_removed(vm: VM, abandoned: Sequence[Record]) -> tuple[Constraint, ...]
         return vm.constraints
     targets = [each.prefers for each in abandoned if each.resource == vm.id and each.prefers]
     return tuple(c for c in vm.constraints if c.kind is ConstraintKind.PREFER and c.node in targets)
+
+
+def _list_removed_by(
+    edits: Sequence[Command], cluster: Cluster, abandoned: Sequence[Record]
+) -> list[Constraint]:
+    """Return the constraints of the abandoned moves that these edits remove."""
+    removed: list[Constraint] = []
+    for record in abandoned:
+        owner = find_owner(cluster, record.resource)
+        if owner is None or not record.prefers:
+            continue
+        clearing = clearing_own(cluster, owner, record.prefers)
+        if clearing and all(each in edits for each in clearing):
+            removed += _list_removed(owner, [record])
+    return [*dict.fromkeys(removed)]
 
 
 def _list_remaining(name: str, kept: Sequence[Constraint], cluster: Cluster) -> Iterator[str]:
@@ -271,12 +295,11 @@ def _require_at_rest(context: Context, name: str) -> None:
         )
 
 
-def _describe_constraints(context: Context, vm: VM) -> Iterator[Remark]:
-    """Yield a line for each ban or preference of the VM, with when it was set and when it
-    expires."""
+def _describe_constraints(context: Context, constraints: Sequence[Constraint]) -> Iterator[Remark]:
+    """Yield a line for each ban or preference, with when it was set and when it expires."""
     cluster = context.backend.cluster
     times = constraint_times(context.journal, cluster)
-    for each in vm.constraints:
+    for each in constraints:
         where = f" {each.node}" if each.node else ""
         until = f", until {each.expires}" if each.expires else ""
         at = f", set at {moment_text(times[each.id], cluster.taken_at)}" if each.id in times else ""

@@ -23,6 +23,8 @@ from backends.model.text import some_of
 from backends.operations.workflows.change.proofs import is_stopped_role
 from backends.operations.workflows.change.resources import ROLE
 from backends.operations.workflows.reboot.rejoin import list_promoted
+from backends.pacemaker.cib.dependencies import Dependencies
+from backends.pacemaker.cib.shared import read_shared
 
 Write = tuple[Command, ...]
 """The commands of one change of the CIB."""
@@ -80,6 +82,20 @@ def _list_parents(cluster: Cluster, resource: Resource) -> Iterator[Resource]:
     if (parent := cluster.resource(resource.parent or "")) is not None:
         yield parent
         yield from _list_parents(cluster, parent)
+
+
+def list_following(cib: bytes, services: Iterable[str], vms: Collection[str]) -> list[str]:
+    """Return those of the services that cannot run without one of these VMs, such as an address
+    after its VM in a group. They stop and start with that VM."""
+    found = read_shared(cib).dependencies
+    mandatory = Dependencies(found.mandatory_orders, found.colocations)
+    return [name for name in services if any(each in vms for each in mandatory.needed_by(name))]
+
+
+def describe_following(names: Sequence[str], verb: str) -> str:
+    """Say that Pacemaker `starts` or `stops` these services with their VMs."""
+    vms = "the VMs that they depend on" if names[1:] else "the VM that it depends on"
+    return f"Pacemaker {verb} {some_of(names)} together with {vms}"
 
 
 def _list_due_services(cluster: Cluster) -> Iterator[Resource]:

@@ -12,6 +12,7 @@ from backends.model.plan import Command
 from backends.model.text import all_of, some_of, span_text
 from backends.operations.planning.proposal import Level, Remark
 from backends.operations.workflows.power.deadline.timetable import make_timetable
+from backends.operations.workflows.power.edits import describe_following
 from backends.operations.workflows.power.shutdown.duration import Duration
 from backends.operations.workflows.power.shutdown.node_survey import Survey
 from backends.operations.workflows.power.shutdown.obstacles import (
@@ -96,16 +97,25 @@ def describe_unhandled(plan: ShutdownPlan) -> Iterator[Remark]:
 
 
 def describe_steps(
-    cluster: Cluster, survey: Survey, plan: ShutdownPlan, order: Sequence[str], *, has_guests: bool
+    cluster: Cluster,
+    survey: Survey,
+    plan: ShutdownPlan,
+    order: Sequence[str],
+    following: Sequence[str],
+    *,
+    has_guests: bool,
 ) -> Iterator[str]:
     """Yield a sentence for each step that the shutdown will take. `order`: the nodes to power
-    off."""
+    off. `following`: the services that stop with a VM."""
     depth = plan.attempts
     if has_guests:
         yield "the guests shut down in the order set by their constraints; nothing is migrated"
     can_stop = plan.can_write and not cluster.maintenance
     staying = plan.list_names(Kind.UNSTOPPABLE_RESOURCE)
     services = [name for name in list_active_services(cluster) if name not in staying]
+    if early := [name for name in services if name in following and can_stop]:
+        yield describe_following(early, "stops")
+    services = [name for name in services if name not in following]
     if depth >= Depth.STORAGE and services and can_stop:
         yield f"once all guests are off, Pacemaker stops {some_of(services)}"
     if depth >= Depth.PACEMAKER:

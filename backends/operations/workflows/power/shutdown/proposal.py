@@ -92,7 +92,8 @@ async def _propose(context: Context, options: ShutdownOptions) -> ShutdownPropos
     order, own = await _order_power_offs(backend, survey, plan)
     later = _plan_later_steps(cluster, survey, plan, order)
     plan = replace(plan, commands=(*plan_resume(cluster).values(), *plan.commands, *later))
-    steps = describe_steps(cluster, survey, plan, order, has_guests=bool(stopped))
+    following = await _list_following(backend, cluster) if actions else []
+    steps = describe_steps(cluster, survey, plan, order, following, has_guests=bool(stopped))
     warnings = [*list_warnings(cluster, plan, stopped)]
     if own is not None:
         warnings.append(f"vmferry runs on {own}, so it will power that node off last, and exit")
@@ -115,6 +116,13 @@ async def _propose(context: Context, options: ShutdownOptions) -> ShutdownPropos
         stakes=replace(draft.stakes, stopped=stopped, requested=stopped),
     )
     return await _complete(draft)
+
+
+async def _list_following(backend: Backend, cluster: Cluster) -> list[str]:
+    """Return the services that Pacemaker stops as soon as it stops the VMs."""
+    services = [each.id for each in edits.list_services_to_stop(cluster)]
+    vms = {vm.id for vm in edits.list_due_vms(cluster)}
+    return await run_in_thread(edits.list_following, await backend.configuration(), services, vms)
 
 
 async def _complete(draft: ShutdownProposal) -> ShutdownProposal:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from itertools import chain
 
@@ -89,11 +89,13 @@ async def _propose(
     """Return the proposal for this start of the cluster, with its commands. The VMs that lack
     memory (`plan.misfits`) stay stopped."""
     cluster, options = context.backend.cluster, plan.options
-    needs = await run_in_thread(readiness.read_needs, await context.backend.configuration())
+    cib = await context.backend.configuration()
+    needs = await run_in_thread(readiness.read_needs, cib)
     left = {row.vm for row in plan.misfits}
     due = [vm for vm in list_due(cluster, plan) if vm not in left]
     batches = readiness.plan_batches(due, needs, options.at_once)
     refusal = _why_refused(cluster, options)
+    steps = _describe_steps(cluster, plan, cib, due)
     planned = chain(
         *nodes.plan_start(cluster, readiness.list_outside(cluster, plan.nodes)),
         nodes.plan_enabling(cluster, plan.nodes),
@@ -121,7 +123,7 @@ async def _propose(
             newcomers=tuple(vm for vm in due if targets.get(vm) != plan.homes[vm]),
         ),
         briefing=Briefing(
-            effects=() if refusal else tuple(map(Remark, _describe_steps(cluster, plan))),
+            effects=() if refusal else tuple(map(Remark, steps)),
             warnings=tuple(_list_warnings(cluster, plan)),
         ),
         refusal=refusal,
@@ -164,8 +166,11 @@ def _explain_displacement(plan: StartPlan, home: str, target: str | None) -> str
     return f"{home} {state}{choice}"
 
 
-def _describe_steps(cluster: Cluster, plan: StartPlan) -> Iterator[str]:
-    """Yield the plan's sentences: one about the shutdown, and one for each step that is left."""
+def _describe_steps(
+    cluster: Cluster, plan: StartPlan, cib: bytes, due: Sequence[str]
+) -> Iterator[str]:
+    """Yield the plan's sentences: one about the shutdown, and one for each step that is left.
+    `due`: the VMs that it starts."""
     yield str(cluster.shutdown)
     if outside := readiness.list_outside(cluster, plan.nodes):
         yield f"vmferry waits for {all_of(outside)}, and then starts Pacemaker there"
@@ -174,10 +179,17 @@ def _describe_steps(cluster: Cluster, plan: StartPlan) -> Iterator[str]:
             yield f"after {limit}, vmferry continues without missing nodes, which Pacemaker fences"
     if nodes.plan_enabling(cluster, plan.nodes):
         yield "Pacemaker is enabled at boot again"
-    if services := [name for name in edits.list_disabled(cluster) if not cluster.vm(name)]:
-        yield f"Pacemaker starts {some_of(services)} before the VMs"
+    services = [name for name in edits.list_disabled(cluster) if not cluster.vm(name)]
+    down = {vm.id for vm in cluster.vms if vm.node is None}
+    later = edits.list_following(cib, services, down)
+    if first := [name for name in services if name not in later]:
+        yield f"Pacemaker starts {some_of(first)} before the VMs"
     if list_due(cluster, plan):
         yield f"the VMs start on the nodes where they last ran, {plan.options.at_once} at a time"
+    # Unlike a VM that is due, one that was stopped before the shutdown brings no service back.
+    without_vm = edits.list_following(cib, later, down.difference(due))
+    if following := [name for name in later if name not in without_vm]:
+        yield edits.describe_following(following, "starts")
     if domains := [name for name, _ in list_domains(cluster, plan.nodes)]:
         yield f"libvirt starts the guests that have no Pacemaker resource ({some_of(domains)})"
 
