@@ -20,7 +20,7 @@ from backends.model.errors import CommandFailed, Refused, Unknown, Unreachable
 from backends.model.failures import cite
 from backends.model.findings import NO_ANSWER, Probe
 from backends.model.guest import Traffic
-from backends.model.names import find_vm
+from backends.model.names import find_vm, is_vm_name
 from backends.model.text import any_of, some_of
 from backends.model.virsh_errors import find_virsh_error
 from backends.pacemaker.secrets import redact_xml
@@ -71,6 +71,11 @@ async def identify_vm(backend: Backend, typed: str) -> str:
     return find_vm(backend.cluster, name).id
 
 
+async def identify_vms(backend: Backend, typed: Iterable[str]) -> tuple[str, ...]:
+    """The VMs that these words mean, each once, however it is spelt. Raises `Unknown`."""
+    return tuple(dict.fromkeys([await identify_vm(backend, each) for each in typed]))
+
+
 async def name_at(backend: Backend, typed: str) -> str:
     """For an IP address, the one VM that has it; any other word as it is. A name that looks like
     an address stays a name. Raises `Unknown`."""
@@ -79,8 +84,7 @@ async def name_at(backend: Backend, typed: str) -> str:
         address = str(ipaddress.ip_address(typed))
     except ValueError:
         return typed
-    is_vm = any(typed in (vm.id, vm.domain) for vm in cluster.vms)
-    if is_vm or cluster.node(typed) or cluster.resource(typed):
+    if is_vm_name(cluster, typed) or cluster.node(typed) or cluster.resource(typed):
         return typed
     running = [vm for vm in cluster.vms if vm.node is not None]
     known = await read_addresses(backend, running)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import cache, partial
 from itertools import islice
 from typing import NamedTuple, Protocol, runtime_checkable
@@ -108,10 +109,31 @@ class ClusterCommands(Provider):
                 text = escape_control(f"Go to VM {vm}  {address}")
                 run = partial(screen.go_to, Selection(vm=vm))
                 yield Hit(_USUAL, Content(text), run, text, "Select it on the board")
-        for number, command in enumerate(self._commands_for_list(query) or self._commands(words)):
-            if score := command.score(words):
-                score -= number * 1e-7  # equal ones keep their order
-                yield Hit(score, Content(command.text), command.run, command.text, command.help)
+        best: dict[str, Hit] = {}
+        for reading in self._list_readings(query, words):
+            commands = self._commands_for_list(query) or self._commands(reading)
+            for number, command in enumerate(commands):
+                if score := command.score(reading):
+                    score -= number * 1e-7  # equal ones keep their order
+                    hit = Hit(score, Content(command.text), command.run, command.text, command.help)
+                    best[command.text] = max(hit, best.get(command.text, hit))
+        for hit in best.values():
+            yield hit
+
+    def _list_readings(self, query: str, words: Sequence[str]) -> Iterator[Sequence[str]]:
+        """Yield the words, and then the same with each domain's name replaced by its VM's. Both
+        count, because a domain may be named like a command."""
+        yield words
+        if not isinstance(screen := self.screen, MainScreen):
+            return
+        domains = {vm.domain.casefold() for vm in screen.cluster.vms if vm.domain}
+        meant = [*words]
+        for place, typed in enumerate(query.split()):
+            if words[place] in domains and screen.cluster.node(typed) is None:
+                with suppress(Unknown):
+                    meant[place] = find_vm(screen.cluster, typed).id.casefold()
+        if meant != words:
+            yield meant
 
     def _commands_for_list(self, query: str) -> list[_Command]:
         """Return what can be done with the list of VMs in the query, if it has one."""

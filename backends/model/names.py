@@ -56,12 +56,30 @@ def vm_names(cluster: Cluster) -> dict[str, str | None]:
     return {vm.id: vm.domain for vm in cluster.vms}
 
 
+def is_vm_name(cluster: Cluster, typed: str) -> bool:
+    """Return whether the resource or the domain of a VM has exactly this name."""
+    return any(typed in (vm.id, vm.domain) for vm in cluster.vms)
+
+
+def find_resource(cluster: Cluster, typed: str) -> str:
+    """Return the id of the VM or other resource that is meant. Raises `Unknown`."""
+    return typed if cluster.resource(typed) is not None else find_vm(cluster, typed).id
+
+
+def find_vm_or_node(cluster: Cluster, typed: str) -> str:
+    """Return the id of the VM or the name of the node that is meant. Raises `Unknown`."""
+    nodes = dict.fromkeys(node.name for node in cluster.nodes)
+    return resolve(typed, nodes | vm_names(cluster), "VM or node")
+
+
 def find_vm(cluster: Cluster, typed: str) -> VM:
     """Raises `Unknown`, also for the exact name of a resource that runs no VM."""
     if cluster.vm(typed) is None and cluster.resource(typed) is not None:
-        raise Unknown(f"no VM {typed!r} in this cluster", fix="that is another kind of resource")
-    names = vm_names(cluster)
-    for node in cluster.nodes if typed not in (*names, *names.values()) else ():
+        fix = "that is another kind of resource"
+        if owners := [vm.id for vm in cluster.vms if vm.domain == typed]:
+            fix += f"; for the domain of that name, specify {any_of(owners)}"
+        raise Unknown(f"no VM {typed!r} in this cluster", fix=fix)
+    for node in () if is_vm_name(cluster, typed) else cluster.nodes:
         if any(each.name == typed for each in node.unmanaged_domains):
             adopt = shlex.join(("vmferry", "adopt", typed))
             fix = (
@@ -69,7 +87,7 @@ def find_vm(cluster: Cluster, typed: str) -> VM:
             )
             raise Unknown(f"no VM {typed!r} in this cluster", fix=fix)
     try:
-        name = resolve(typed, names, "VM")
+        name = resolve(typed, vm_names(cluster), "VM")
     except Unknown as error:
         if any(typed in vm.tags for vm in cluster.vms):
             error.fix = f"{error.fix} (for all VMs with that tag, write {TAG}{typed})"

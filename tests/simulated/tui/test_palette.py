@@ -85,6 +85,22 @@ async def test_the_words_of_the_command_line_act_on_what_they_name(journal, type
         assert all(word in shown for word in title.split())
 
 
+@pytest.mark.parametrize(
+    ("domain", "typed", "title"),
+    [("shop", "stop shop", "Shut web2 down"), ("Shop", "move shop charlie", "Move web2"),
+     ("stop", "stop web1", "Shut web1 down")],
+)  # fmt: skip
+async def test_a_domains_name_stands_for_its_vm(journal, domain, typed, title) -> None:
+    backend = SimulatedBackend(4, 24, 1, 0, "calm")
+    backend.world.guest("web2").domain = domain
+    backend.world.state.touch(backend.world.guest("web2"))
+    async with at_the_app(backend, journal) as operator:
+        await choose_first(operator, typed)
+        await operator.until(lambda: bool(operator.app.screen.query("#dialog")), "a dialog")
+        shown = str(operator.app.screen.query_one("#dialog").border_title)
+        assert all(word in shown for word in title.split())
+
+
 async def choose_first(operator: Operator, typed: str) -> None:
     await operator.press("colon")
     palette = operator.app.screen

@@ -8,11 +8,14 @@ from typing import Any
 
 import click
 
+from backends.backend import Backend
 from backends.doctor.uris import TRANSPORTS
-from backends.model.names import find_vm
+from backends.guest import identify_vm
+from backends.model.errors import Unknown
 from backends.model.replace import replace
 from backends.operations.workflows.adoption.proposal import propose_adoption
 from backends.operations.workflows.adoption.resource import Wishes
+from backends.operations.workflows.adoption.survey import has_domain
 from backends.operations.workflows.fixes.habits import TIMEOUTS
 from tui.cli.completion import names_of
 from tui.cli.formats.proposal import actions_document
@@ -101,10 +104,29 @@ def adopt(session: Session, given: ChangeOptions, domain: str, **options: Any) -
     return invoke(session, given, "adopt", partial(_adopt, domain, wishes))
 
 
-async def _adopt(domain: str, wishes: Wishes, cli: Invocation) -> None:
+async def _find_id(backend: Backend, typed: str) -> str:
+    """Return the id of the VM that is meant, or any other name as it is."""
+    try:
+        return await identify_vm(backend, typed)
+    except Unknown:
+        return typed
+
+
+async def _find_domain(backend: Backend, typed: str) -> str:
+    """Return this name if libvirt has such a domain, or else the domain of the VM that it means."""
+    vm = backend.cluster.vm(await _find_id(backend, typed))
+    if vm is None or vm.domain is None or vm.domain == typed:
+        return typed
+    return typed if await has_domain(backend, typed) else vm.domain
+
+
+async def _adopt(typed: str, wishes: Wishes, cli: Invocation) -> None:
     if wishes.like:
-        wishes = replace(wishes, like=find_vm(cli.backend.cluster, wishes.like).id)
+        wishes = replace(wishes, like=await identify_vm(cli.backend, wishes.like))
+    needs = [await _find_id(cli.backend, each) for each in wishes.needs]
+    wishes = replace(wishes, needs=tuple(dict.fromkeys(needs)))
     await cli.prepare()
+    domain = await _find_domain(cli.backend, typed)
     for vm in cli.backend.cluster.vms:
         if vm.domain == domain and vm.managed and not vm.maintenance:
             said = f"the domain {domain} already has the resource {vm.id}"

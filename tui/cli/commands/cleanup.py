@@ -5,6 +5,8 @@ from __future__ import annotations
 import click
 
 from backends.model.change import ChangeKind
+from backends.model.cluster import Cluster
+from backends.model.names import find_resource
 from backends.operations.workflows.change.commands import plan_change
 from tui.cli.completion import lists_of_vms
 from tui.cli.options import Command
@@ -33,4 +35,12 @@ def cleanup(session: Session, given: ChangeOptions, name: str) -> int:
         "cleanup",
         name,
         lambda cluster, named: plan_change(cluster, ChangeKind.CLEANUP, named),
+        _find_failed,
     )
+
+
+def _find_failed(cluster: Cluster, typed: str) -> str:
+    """Pacemaker may still have failures of a resource that has been deleted."""
+    if any(each.resource == typed for each in cluster.failures):
+        return typed
+    return find_resource(cluster, typed)

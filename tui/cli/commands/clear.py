@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import click
 
 from backends.analysis.health.leftovers import require_readable
-from backends.guest import identify_vm
+from backends.guest import identify_vm, identify_vms
 from backends.model.errors import WorkflowFailed
 from backends.model.lists import VMList
 from backends.model.text import some_of
@@ -55,8 +55,7 @@ async def _clear(listed: VMList, cli: Invocation) -> None:
     if listed.is_single:
         await _clear_one(listed.named[0], cli)
         return
-    vms = [await identify_vm(cli.backend, each) for each in listed.names]
-    await _clear_several([*dict.fromkeys(vms)], cli)
+    await _clear_several(await identify_vms(cli.backend, listed.names), cli)
 
 
 async def _finish_interrupted(cli: Invocation) -> set[str]:
@@ -94,7 +93,8 @@ async def _clear_several(vms: Sequence[str], cli: Invocation) -> None:
         if skipped := [vm for vm in with_leftovers if vm not in cleared]:
             raise WorkflowFailed(f"skipped {some_of(skipped)}", fix="see the plan for the reason")
 
-    removed = [constraint_document(c) for part in proposal.plan for c in part.plan.constraints]
+    once = dict.fromkeys(each for part in proposal.plan for each in part.plan.removed)
+    removed = [constraint_document(each) for each in once]
     document = {"vm": None, "constraints": removed, **actions_document(proposal)}
     if await cli.offer(proposal, document, subject, require_complete=require_all):
         cluster = cli.backend.cluster
@@ -120,7 +120,7 @@ async def _clear_one(typed: str, cli: Invocation) -> None:
     proposal = await propose_clear(cli.context, name)
     is_recovery = not isinstance(proposal.plan, Leftovers)
     if not is_recovery:
-        constraints = proposal.plan.constraints
+        constraints = proposal.plan.removed
     document = {"vm": name, "constraints": list(map(constraint_document, constraints))}
     has_run = await cli.offer(proposal, document | actions_document(proposal), subject)
     vm = cli.backend.cluster.vm(name)

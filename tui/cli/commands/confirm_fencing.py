@@ -41,4 +41,5 @@ def confirm_fencing(session: Session, given: ChangeOptions, node: str, powered_o
         "confirm-fencing",
         node,
         lambda cluster, _name: plan_change(cluster, ChangeKind.CONFIRM_FENCING, node),
+        find=lambda _cluster, name: name,  # The plan checks that it is a node.
     )

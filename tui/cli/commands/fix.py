@@ -7,7 +7,7 @@ from functools import partial
 
 import click
 
-from backends.guest import identify_vm
+from backends.guest import identify_vms
 from backends.model.errors import WorkflowFailed
 from backends.model.lists import VMList
 from backends.model.replace import replace
@@ -55,12 +55,12 @@ def fix(session: Session, given: ChangeOptions, vm: str, *, as_running: bool) ->
 
 
 async def _fix(listed: VMList, cli: Invocation, *, as_running: bool) -> None:
-    vms = [await identify_vm(cli.backend, each) for each in listed.names]
+    vms = await identify_vms(cli.backend, listed.names)
     await cli.prepare()
     if listed.is_single:
         await _fix_one(vms[0], cli, as_running=as_running)
     else:
-        await _fix_several([*dict.fromkeys(vms)], cli, as_running=as_running)
+        await _fix_several(vms, cli, as_running=as_running)
 
 
 async def _fix_several(vms: Sequence[str], cli: Invocation, *, as_running: bool) -> None:

@@ -6,6 +6,7 @@ import click
 
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import Cluster
+from backends.model.names import find_vm_or_node
 from backends.operations.workflows.change.commands import plan_change
 from tui.cli.completion import lists_of_vms
 from tui.cli.options import Command
@@ -50,4 +51,10 @@ def maintenance(session: Session, given: ChangeOptions, name: str, end: bool) ->
         kind = "vm" if cluster.node(name) is None and cluster.resource(name) else "node"
         return plan_change(cluster, _KINDS[kind][end], name)
 
-    return run_change(session, given, "maintenance", name, choose)
+    return run_change(session, given, "maintenance", name, choose, _find_subject)
+
+
+def _find_subject(cluster: Cluster, typed: str) -> str:
+    if typed == WHOLE or cluster.resource(typed) is not None:
+        return typed
+    return find_vm_or_node(cluster, typed)

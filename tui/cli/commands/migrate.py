@@ -7,9 +7,10 @@ from functools import partial
 
 import click
 
-from backends.guest import identify_vm
+from backends.guest import identify_vms
 from backends.model.cluster import Cluster, VMState
 from backends.model.errors import Unknown
+from backends.model.names import is_vm_name
 from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.progress import Progress, Stage
@@ -67,9 +68,9 @@ def migrate(
 async def move_vms(typed: Sequence[str], node: str, options: MoveOptions, cli: Invocation) -> None:
     backend = cli.backend
     listed = read_list(cli, typed)
-    named = [await identify_vm(backend, each) for each in listed.named]
+    named = await identify_vms(backend, listed.named)
     vms = list(dict.fromkeys([*named, *listed.members]))
-    if backend.cluster.node(node) is None and backend.cluster.vm(node) is not None:
+    if backend.cluster.node(node) is None and is_vm_name(backend.cluster, node):
         raise Unknown(f"{node!r} is a VM, not a node", fix=_SEVERAL)
     await cli.prepare()
     subject, left_behind = vm_subject(backend, vms[0]), partial(_left_behind, vms[0], node)

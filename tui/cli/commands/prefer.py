@@ -9,7 +9,7 @@ from backends.model.durations import duration_s
 from backends.operations.workflows.change.commands import plan_change
 from tui.cli.completion import names_of
 from tui.cli.options import Command
-from tui.cli.runner.change import resource_id, run_change, takes_consent
+from tui.cli.runner.change import run_change, takes_consent
 from tui.cli.runner.lists import VMS
 from tui.cli.runner.options import ChangeOptions
 from tui.cli.session import Session
@@ -50,5 +50,5 @@ def prefer(
         given,
         "prefer",
         vm,
-        lambda cluster, name: plan_change(cluster, kind, resource_id(cluster, name), node, limit),
+        lambda cluster, name: plan_change(cluster, kind, name, node, limit),
     )

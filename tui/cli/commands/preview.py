@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import click
 
-from backends.guest import name_at
+from backends.guest import identify_vm
 from backends.journal.store import Journal
-from backends.model.names import find_vm
 from backends.operations.planning.proposal import Context
 from backends.operations.workflows.move.proposal import MoveProposal, propose_move
 from tui.cli.completion import names_of
@@ -49,5 +48,5 @@ def preview(session: Session, vm: str, node: str, as_json: bool, verbose: bool) 
 async def _preview(context: Context, typed: str, node: str) -> MoveProposal:
     async with context.backend as backend:
         await backend.with_domains()
-        vm = find_vm(await backend.settled(), await name_at(backend, typed))
-        return await propose_move(context, [vm.id], node)
+        await backend.settled()
+        return await propose_move(context, [await identify_vm(backend, typed)], node)

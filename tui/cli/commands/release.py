@@ -6,9 +6,9 @@ from functools import partial
 
 import click
 
-from backends.guest import name_at
+from backends.guest import identify_vm
 from backends.journal.intents import ReleaseIntent
-from backends.model.names import find_vm
+from backends.model.names import is_vm_name
 from backends.operations.workflows.adoption.release import propose_release
 from tui.cli.completion import names_of
 from tui.cli.formats.proposal import actions_document
@@ -40,7 +40,7 @@ def release(session: Session, given: ChangeOptions, vm: str) -> int:
 def _find_released(cli: Invocation, typed: str) -> str | None:
     """Return the name of the VM, if an earlier release has deleted its resource."""
     cluster, journal = cli.backend.cluster, cli.context.journal
-    if any(typed in (vm.id, vm.domain) for vm in cluster.vms):
+    if is_vm_name(cluster, typed):
         return None
     begun = [intent for _, intent in journal.unfinished(cluster)]
     for intent in (*begun, *journal.finished(cluster)):
@@ -50,9 +50,7 @@ def _find_released(cli: Invocation, typed: str) -> str | None:
 
 
 async def _release(typed: str, cli: Invocation) -> None:
-    vm = _find_released(cli, typed)
-    if vm is None:
-        vm = find_vm(cli.backend.cluster, await name_at(cli.backend, typed)).id
+    vm = _find_released(cli, typed) or await identify_vm(cli.backend, typed)
     await cli.prepare()
     subject = vm_subject(cli.backend, vm)
     if cli.backend.cluster.vm(vm) is None:

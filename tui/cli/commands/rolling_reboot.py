@@ -10,7 +10,7 @@ import click
 from msgspec import Struct
 
 from backends.backend import Backend
-from backends.guest import identify_vm
+from backends.guest import identify_vms
 from backends.journal.store import Journal
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.lists import VMList
@@ -253,7 +253,11 @@ async def _begin(requested: _RebootOptions, cli: Invocation) -> None:
             fix=f"`{GO_ON}` resumes it, `{GIVE_UP}` abandons it",
         )
     restarted, shut_down = read_list(cli, requested.restarted), read_list(cli, requested.shut_down)
-    requested = replace(requested, restarted=restarted.named, shut_down=shut_down.named)
+    requested = replace(
+        requested,
+        restarted=await identify_vms(backend, restarted.named),
+        shut_down=await identify_vms(backend, shut_down.named),
+    )
     await cli.prepare()
     if requested.update is None:
         requested = replace(requested, update=cli.target.update)
@@ -304,8 +308,8 @@ async def _plan(
         command=requested.command,
         update=requested.update or "",
         pauses=requested.pauses,
-        restarted=[await identify_vm(context.backend, vm) for vm in requested.restarted],
-        shut_down=[await identify_vm(context.backend, vm) for vm in requested.shut_down],
+        restarted=requested.restarted,
+        shut_down=requested.shut_down,
         protect=requested.protect,
         policy=context.policy,
         found=examination,

@@ -7,7 +7,7 @@ import click
 from backends.model.change import ChangeKind
 from backends.operations.workflows.change.commands import plan_change
 from tui.cli.options import Command
-from tui.cli.runner.change import resource_id, run_change, takes_consent
+from tui.cli.runner.change import run_change, takes_consent
 from tui.cli.runner.lists import VMS
 from tui.cli.runner.options import ChangeOptions
 from tui.cli.session import Session
@@ -42,5 +42,5 @@ def stop(session: Session, given: ChangeOptions, vm: str, power_off: bool) -> in
         given,
         "stop",
         vm,
-        lambda cluster, name: plan_change(cluster, kind, resource_id(cluster, name)),
+        lambda cluster, name: plan_change(cluster, kind, name),
     )

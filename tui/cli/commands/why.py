@@ -29,7 +29,7 @@ from backends.journal.store import Journal
 from backends.model.errors import VmferryError
 from backends.model.explanation import AFTER_S, BEFORE_S, Explanation, PlacementReasons
 from backends.model.findings import Report
-from backends.model.names import resolve, vm_names
+from backends.model.names import find_vm_or_node
 from backends.model.replace import replace
 from backends.model.report import current_time
 from backends.model.text import with_reason
@@ -211,8 +211,7 @@ async def _placement(backend: Backend, subject: str) -> PlacementReasons:
         await backend.wait_for_answer()
     cluster = await backend.with_domains()
     nodes = {node.name: node for node in cluster.nodes}
-    subject = await name_at(backend, subject)
-    name = resolve(subject, dict.fromkeys(nodes) | vm_names(cluster), "VM or node")
+    name = find_vm_or_node(cluster, await name_at(backend, subject))
     if (vm := cluster.vm(name)) is not None:
         return await explain_placement(backend, cluster, vm)
     return placement.of_node(cluster, nodes[name], observe_power(cluster))

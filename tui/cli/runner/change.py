@@ -13,7 +13,7 @@ from backends.model.change import Change, ChangeKind
 from backends.model.cluster import Cluster
 from backends.model.errors import Unknown, WorkflowFailed
 from backends.model.lists import VMList
-from backends.model.names import find_vm
+from backends.model.names import find_resource
 from backends.model.text import some_of
 from backends.operations.planning.proposal import Proposal
 from backends.operations.planning.series import why_nothing_is_left
@@ -31,7 +31,9 @@ from tui.cli.runner.subject import Subject, node_state_words, state_of, state_wo
 from tui.cli.session import Session
 
 Choose = Callable[[Cluster, str], Change | str]
-"""Returns the change to what is named, or why it is not possible now. Raises `Unknown`."""
+"""Returns the change to what has this id, or why it is not possible now. Raises `Unknown`."""
+Find = Callable[[Cluster, str], str]
+"""Returns the id of what was typed. Raises `Unknown`."""
 _FOR_NODES = {
     "restart": "`vmferry rolling-reboot {0}` evacuates and reboots it",
     "stop": "`vmferry evacuate {0}` evacuates it, and `vmferry shutdown-cluster` stops all nodes",
@@ -53,11 +55,7 @@ def vm_command(
 
     def callback(session: Session, given: ChangeOptions, vm: str) -> int:
         return run_change(
-            session,
-            given,
-            name,
-            vm,
-            lambda cluster, named: plan_change(cluster, kind, resource_id(cluster, named)),
+            session, given, name, vm, lambda cluster, named: plan_change(cluster, kind, named)
         )
 
     callback.__doc__ = text
@@ -66,9 +64,17 @@ def vm_command(
 
 
 def run_change(
-    session: Session, given: ChangeOptions, command: str, typed: str, choose: Choose
+    session: Session,
+    given: ChangeOptions,
+    command: str,
+    typed: str,
+    choose: Choose,
+    find: Find = find_resource,
 ) -> int:
-    """Show the change that was chosen, ask, and carry it out. `typed` may list several VMs."""
+    """Show the change that was chosen, ask, and carry it out. `typed` may list several VMs.
+
+    `find`: for a command whose single name may also be something other than a resource.
+    """
 
     async def body(listed: VMList, cli: Invocation) -> None:
         cluster = cli.backend.cluster
@@ -76,9 +82,10 @@ def run_change(
         if command in _FOR_NODES:
             _refuse_node(cluster, name, _FOR_NODES[command])
         if not listed.is_single:
-            await _offer_changes(cli, [resource_id(cluster, n) for n in (name, *more)], choose)
+            await _offer_changes(cli, [find_resource(cluster, n) for n in (name, *more)], choose)
             return
-        choose(cli.backend.cluster, name)  # a misspelt name is an error before anything is done
+        name = find(cluster, name)
+        choose(cli.backend.cluster, name)  # a misspelt node is an error before anything is done
         await cli.prepare()
         change = choose(cli.backend.cluster, name)
         if isinstance(change, AlreadySo):
@@ -96,7 +103,7 @@ def _refuse_node(cluster: Cluster, name: str, advice: str) -> None:
     if cluster.node(name) is None:
         return
     try:
-        resource_id(cluster, name)
+        find_resource(cluster, name)
     except Unknown:
         raise Unknown(f"{name} is a node, not a VM", fix=advice.format(name)) from None
 
@@ -127,7 +134,7 @@ async def _explain_outage(backend: Backend, name: str) -> str | None:
     from backends.logs.failures import explain_failures
 
     cluster = backend.cluster
-    vm = cluster.vm(resource_id(cluster, name))
+    vm = cluster.vm(name)
     if vm is None or not is_down(vm):
         return None
     errors = await explain_failures(backend, cluster.failures)
@@ -139,11 +146,6 @@ async def offer_change(cli: Invocation, proposal: Proposal[Change]) -> None:
     document = {"change": change.kind.value, "vm": change.vm or None, "node": change.node or None}
     subject = _subject(cli.backend, change.vm, change.node)
     await cli.offer(proposal, document | actions_document(proposal), subject)
-
-
-def resource_id(cluster: Cluster, typed: str) -> str:
-    """The resource or the VM that is meant. Raises `Unknown`."""
-    return typed if cluster.resource(typed) is not None else find_vm(cluster, typed).id
 
 
 def _subject(backend: Backend, resource: str, node_name: str) -> Subject:

@@ -8,7 +8,7 @@ import click
 
 from backends.model.errors import Unknown, Unreachable
 from backends.model.lists import VMList, parse_list
-from backends.model.names import TAG
+from backends.model.names import TAG, is_vm_name
 from backends.model.replace import replace
 from backends.model.text import all_of
 from tui.cli.completion import lists_of_vms
@@ -62,7 +62,7 @@ def invoke_with_list(
         nonlocal is_connected
         cluster, is_connected = cli.backend.cluster, True
         for host in hosts:
-            if cluster.vm(host) and not cluster.node(host):
+            if is_vm_name(cluster, host) and not cluster.node(host):
                 advice = f"For both VMs, write {typed},{host}"
                 cli.printer.print_text(f"{host} is read as a HOST. {advice}")
         await body(read_list(cli, words), cli)

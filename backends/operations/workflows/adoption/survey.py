@@ -76,6 +76,20 @@ async def survey(
     }
 
 
+async def has_domain(backend: Backend, domain: str) -> bool:
+    """Return whether libvirt runs or defines this domain on any node. Raises `Refused` if an answer
+    is missing."""
+    probes = (Probe(DOMAINS.name, DOMAINS.script), _DEFINED)
+    answers = await backend.examine(dict.fromkeys(list_present(backend.cluster), probes))
+    for facts in answers.values():
+        if facts.outputs.get(DOMAINS.name, NO_ANSWER).missing:
+            continue
+        listed = "\n".join(require_output(facts, domain, each.name) for each in probes)
+        if domain in map(str.strip, listed.splitlines()):
+            return True
+    return False
+
+
 def _parse_presence(facts: Facts, domain: str) -> Presence:
     """Return what one node's answers say about the domain. Raises `Refused` if one is missing."""
     read = partial(require_output, facts, domain)

@@ -6,6 +6,7 @@ stopped, so the VM is in maintenance meanwhile.
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Sequence
 
 from backends.analysis.op_history import failed_migration
@@ -13,8 +14,10 @@ from backends.analysis.preconditions import unprotected
 from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import LOST, VM, Cluster, NodeKind
 from backends.model.commands import history_commands, resource_commands
+from backends.model.replace import replace
 from backends.model.resources import ResourceKind
 from backends.model.text import all_of
+from backends.operations.workflows.change.proofs import with_members
 from backends.operations.workflows.change.request import Request
 
 
@@ -24,7 +27,7 @@ def plan_cleanup(request: Request) -> Change | str:
     cluster, name = request.cluster, request.name
     nodes = list(dict.fromkeys(each.node for each in cluster.failures if each.resource == name))
     if not nodes:
-        return f"{name} has no recorded failures"
+        return _plan_cleanup_of_members(request)
     lost = [node.name for node in cluster.nodes if node.name in nodes and node.state in LOST]
     nodes = [node for node in nodes if node not in lost]
     if not nodes:
@@ -34,6 +37,21 @@ def plan_cleanup(request: Request) -> Change | str:
             cluster, ChangeKind.CLEANUP, vm, [*_list_former_hosts(cluster, vm, nodes), *nodes]
         )
     return _plan_resource_probes(cluster, ChangeKind.CLEANUP, name, nodes)
+
+
+def _plan_cleanup_of_members(request: Request) -> Change | str:
+    """Pacemaker records the failures of a group or a clone under the names of its members."""
+    cluster, name = request.cluster, request.name
+    inside = with_members(cluster, name)
+    failed = sorted({each.resource for each in cluster.failures if each.resource in inside})
+    if not failed:
+        return f"{name} has no recorded failures"
+    if len(failed) > 1:
+        command = shlex.join(("vmferry", "cleanup", ",".join(failed)))
+        return f"several members of {name} have failed: `{command}` cleans them up"
+    if cluster.migration(failed[0]) is not None:
+        return f"{failed[0]} is being migrated"
+    return plan_cleanup(replace(request, name=failed[0]))
 
 
 def _list_former_hosts(cluster: Cluster, vm: VM, nodes: Sequence[str]) -> list[str]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from backends.model.change import ChangeKind, Outcome
 from backends.model.cluster import ConstraintKind, NodeState
 from backends.operations.workflows.change.bans import lasts_as_asked
-from backends.operations.workflows.change.proofs import is_reached
+from backends.operations.workflows.change.proofs import is_reached, with_members
 from backends.operations.workflows.change.request import Request
 
 _OF_RESOURCES = {
@@ -59,7 +59,7 @@ def is_already_so(request: Request) -> bool:
     if kind in _OF_NODES:
         return is_reached(cluster, _OF_NODES[kind], "", name)
     if kind is ChangeKind.CLEANUP:
-        return all(each.resource != name for each in cluster.failures)
+        return with_members(cluster, name).isdisjoint(each.resource for each in cluster.failures)
     if kind is ChangeKind.CONFIRM_FENCING:
         node = request.require_node(name)
         return node.state is NodeState.OFFLINE and not node.unclean
