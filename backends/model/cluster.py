@@ -544,6 +544,12 @@ class Cluster:
         """Whether the nodes can be asked about this state."""
         return self.history_position is None and self.report is None
 
+    @property
+    def promoted(self) -> tuple[tuple[str, str], ...]:
+        """The resource and the node of each promoted instance."""
+        roles = ((each.id, node, role) for each in self.resources for node, role in each.roles)
+        return tuple((name, node) for name, node, role in roles if role in ("Promoted", "Master"))
+
     @cached_property
     def _nodes_by_name(self) -> Mapping[str, Node]:
         return {node.name: node for node in reversed(self.nodes)}

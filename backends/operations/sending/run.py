@@ -43,6 +43,7 @@ from backends.operations.outcome import Claim, Outcome, Setback
 from backends.operations.progress import ProgressCallback, Stage
 from backends.operations.sending.baseline import take_baseline
 from backends.operations.sending.consent import ConsentChecker
+from backends.operations.sending.expectations import Expectations
 from backends.operations.sending.heartbeat import SignOfLife
 from backends.operations.sending.old_histories import HistoryCleaner
 from backends.operations.sending.sender import Write, read_only_error
@@ -74,6 +75,8 @@ class Supervision(Protocol):
     """The resources that the operation's writes have named."""
     caused: set[Action]
     """What the scheduler has foreseen for those writes."""
+    expectations: Expectations
+    """What it has foreseen, and is still to come."""
     aborted: set[str]
     """The VMs whose running migration the operation has aborted."""
     ledger: GuestLedger | None
@@ -194,8 +197,9 @@ class Run(ConsentChecker, frozen=True, kw_only=True):
 
         Resulting migrations get their temporary settings, such as `on-fail=block`. `taken_back`
         selects temporary settings to revert in the same write, unless their VM migrates again.
-        Returns what Pacemaker will do. Raises `Refused` if that harms a guest without consent, and
-        what `Writer.send` raises.
+        Returns what Pacemaker will do, once that no longer depends on attributes that agents have
+        yet to set. Raises `Refused` if it harms a guest without consent, and what `Writer.send`
+        raises.
         """
         async with self.turn:
             write = partial(self._write_change, commands, stage, check, taken_back)
@@ -259,8 +263,11 @@ class Run(ConsentChecker, frozen=True, kw_only=True):
                 reverted = drop_needed(self.cluster, reverted, actions)
                 self._hand_to_supervisor(wanted, actions, safeguards)
                 write = Write(wanted, safeguard_edits, self.safeguards, reverted, stage)
-                if await self._commit(write, baseline, is_valid):
-                    return actions
+                before = self.cluster
+                if not await self._commit(write, baseline, is_valid):
+                    continue
+            await self.supervisor.expectations.follow(self, before, actions)
+            return actions
         raise _make_contention_error()
 
     async def _send_preparation(self, command: Command, vm: str | None) -> None:

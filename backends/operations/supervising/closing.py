@@ -99,11 +99,15 @@ class ClosingCheck:
         await self._require_no_surprise()
 
     async def _require_no_surprise(self) -> None:
-        """Raise `WorkflowFailed` if a guest has come to harm, or runs twice."""
+        """Raise `WorkflowFailed` if a guest has come to harm, runs twice, or has not moved or
+        started as predicted."""
         concerned = {*self._expected, self._subject}
         if not self._is_interim:
             concerned.update(self._supervisor.edited)
         surprises = await self._judge_guests() | await find_copies(self._backend, concerned)
+        if not surprises and not self._is_interim:
+            self._supervisor.expectations.observe(self._backend.cluster)
+            surprises = self._supervisor.expectations.describe_missed()
         if surprises:
             fix = f"`vmferry why {next(iter(surprises))}` explains what happened"
             texts = [*surprises.values()]
@@ -181,6 +185,7 @@ class ClosingCheck:
         if self._is_settled:
             return
         self._is_settled = True
+        await self._supervisor.expectations.wait(self._supervisor.run, for_stops=True)
         idle_limit = TimeLimit(stretch(IDLE_S))
         total_limit = TimeLimit(SETTLED_WITHIN_S)
         doubt = ""

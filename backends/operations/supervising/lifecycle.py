@@ -144,6 +144,7 @@ async def _wind_up(supervisor: Supervision) -> None:
         run = _find_supervising_run(supervisor)
         vms.update(each.vm for each in supervisor.safeguards.vms)
         vms.update(each.resource for each in run.records)
+        await supervisor.expectations.wait(run)
         await _wait_for_migrations(run.backend, vms)
         if _is_rescued_by_colleague(run):  # The protection can only be reverted after that.
             await run.until(

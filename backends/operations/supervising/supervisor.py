@@ -29,6 +29,7 @@ from backends.model.text import some_of
 from backends.operations.checks.safeguards import Safeguard, Safeguards
 from backends.operations.outcome import Claim, Outcome, Setback
 from backends.operations.progress import Progress, ProgressCallback, Stage
+from backends.operations.sending.expectations import Expectations
 from backends.operations.sending.run import Run, start_run
 from backends.operations.states import Silence, is_busy, require_vm
 from backends.operations.supervising.hazards import EndangeredCopies, NewDependents, UntrackedCopies
@@ -76,12 +77,13 @@ class Supervisor:
         self.safeguards = Safeguards()
         self.edited: set[str] = set()
         self.caused: set[Action] = set()
+        self.expectations = Expectations()
         self.aborted: set[str] = set()
         self.ledger: GuestLedger | None = None
         self._entries = ExitStack()
         """Keeps the journal entry of the supervision open."""
         self._vms: dict[str, SupervisedVM] = {}
-        self._observers: list[Callable[[Cluster], None]] = []
+        self._observers: list[Callable[[Cluster], None]] = [self.expectations.observe]
 
         self._untracked = UntrackedCopies()
         self._endangered = EndangeredCopies(run.backend)

@@ -8,19 +8,24 @@ resource-agents 4.12; LINBIT's `drbd`.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 
 from lxml import etree
 from msgspec import Struct
 
 from backends.model.plan import Action, ActionKind
 from backends.pacemaker.config.resolver import Primitive, ResolvedConfig
+from backends.pacemaker.dates import parse_duration, parse_interval
 from backends.pacemaker.xml import number, primitives, truth
 
 _TRANSIENT = "transient_attributes/instance_attributes"
 _STARTS_OR_STOPS = frozenset(
     {ActionKind.START, ActionKind.STOP, ActionKind.MOVE, ActionKind.RECOVER}
 )
+_KNOWN_AGENTS = frozenset({"ping", "pingd", "ethmonitor", "ifspeed", "attribute"})
+_DAMPEN_S = 5.0
+"""The default of `ping` and `ifspeed`."""
+_LONGEST_INTERVAL_S = 120.0
 
 
 class _Attribute(Struct, frozen=True):
@@ -39,8 +44,7 @@ def set_agent_attributes(
     config = ResolvedConfig(original)
     elements = {each.get("id"): each for each in primitives(config.root)}
     states = {state.get("uname"): state for state in cib.iterfind("status/node_state")}
-    expressions = original.iterfind("configuration/constraints//expression")
-    in_rules = {each.get("attribute", "") for each in expressions}
+    in_rules = _list_used_in_rules(original)
     for action in actions:
         if action.kind not in _STARTS_OR_STOPS or action.primitive not in elements:
             continue
@@ -49,6 +53,57 @@ def set_agent_attributes(
                 _write(states[action.source], attribute.name, attribute.stopped)
             if action.source != action.target and action.target in states:
                 _write(states[action.target], attribute.name, attribute.started)
+
+
+def sets_attribute(agent: str) -> bool:
+    """Return whether this agent is known to set a node attribute wherever it runs."""
+    return agent.rpartition(":")[2] in _KNOWN_AGENTS
+
+
+def read_delay_s(cib: etree._Element, resources: Collection[str]) -> float | None:
+    """Return how long the attributes of these resources may take to reach the CIB: until the
+    agent's next monitor, and its `dampen` after that. `None` if none of them has any."""
+    in_rules = _list_used_in_rules(cib)
+    delays = []
+    for primitive in _resolve(cib, resources).values():
+        if any(_attributes(primitive, in_rules)):
+            interval_s = parse_interval(primitive.operation("monitor").get("interval")) or 0.0
+            dampen_s = parse_duration(primitive.parameters().get("dampen")) or _DAMPEN_S
+            delays.append(min(interval_s, _LONGEST_INTERVAL_S) + dampen_s)
+    return max(delays, default=None)
+
+
+def list_missing_attributes(
+    cib: etree._Element, places: Collection[tuple[str, str]]
+) -> dict[tuple[str, str], str]:
+    """Return, by resource and node, the attribute that a rule needs and the agent has not set."""
+    in_rules = _list_used_in_rules(cib)
+    resolved = _resolve(cib, {resource for resource, _ in places})
+    states = {state.get("uname"): state for state in cib.iterfind("status/node_state")}
+    missing = {}
+    for resource, node in places:
+        if resource not in resolved or node not in states:
+            continue
+        pairs = states[node].iterfind(f"{_TRANSIENT}/nvpair")
+        values = {pair.get("name"): pair.get("value") for pair in pairs}
+        for attribute in _attributes(resolved[resource], in_rules):
+            is_set = values.get(attribute.name) not in (None, attribute.stopped)
+            if attribute.name in in_rules and not is_set:
+                missing[resource, node] = attribute.name
+    return missing
+
+
+def _resolve(cib: etree._Element, resources: Collection[str]) -> dict[str, Primitive]:
+    config = ResolvedConfig(cib)
+    elements = (each for each in primitives(config.root) if each.get("id") in resources)
+    return {each.get("id", ""): config.primitive(each) for each in elements}
+
+
+def _list_used_in_rules(cib: etree._Element) -> set[str]:
+    expressions = cib.iterfind("configuration/constraints//expression")
+    rules = cib.iterfind("configuration/constraints//rule[@score-attribute]")
+    compared = {each.get("attribute", "") for each in expressions}
+    return compared | {each.get("score-attribute", "") for each in rules}
 
 
 def _attributes(primitive: Primitive, in_rules: Iterable[str]) -> Iterator[_Attribute]:

@@ -79,3 +79,5 @@ class StagedCluster(SimulatedBackend):
         for section, xml in self._elements:
             root.find(f"configuration/{section}").append(etree.fromstring(xml))
         return etree.tostring(root)
+
+    general_configuration = configuration

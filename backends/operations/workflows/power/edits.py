@@ -22,7 +22,6 @@ from backends.model.shutdown import SHUTDOWN, STOPPED_BY_SHUTDOWN, NodeMark, Res
 from backends.model.text import some_of
 from backends.operations.workflows.change.proofs import is_stopped_role
 from backends.operations.workflows.change.resources import ROLE
-from backends.operations.workflows.reboot.rejoin import list_promoted
 from backends.pacemaker.cib.dependencies import Dependencies
 from backends.pacemaker.cib.shared import read_shared
 
@@ -239,7 +238,7 @@ def _mark_resources(
     """Yield the edits that save each resource's `target-role` and nodes in its shutdown meta
     attribute. Nodes that were saved earlier are kept, unless the resource runs again."""
     marks = {each.resource: each for each in cluster.shutdown.resources}
-    promotions = list_promoted(cluster)
+    promotions = cluster.promoted
     # Services follow their VMs, so their places mean little while some VMs are shut down.
     is_all_started = not list_disabled(cluster)
     for each in enabled:

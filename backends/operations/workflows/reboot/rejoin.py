@@ -51,12 +51,6 @@ async def wait_for_libvirt(backend: Backend, node: str, report: ProgressCallback
     await _wait_for_node(backend, node, has_libvirt, "libvirt is not responding", report)
 
 
-def list_promoted(cluster: Cluster) -> tuple[tuple[str, str], ...]:
-    """Return the resource and node of each promoted instance."""
-    roles = ((each.id, node, role) for each in cluster.resources for node, role in each.roles)
-    return tuple((name, node) for name, node, role in roles if role in ("Promoted", "Master"))
-
-
 async def wait_for_promotions(
     backend: Backend, before: Sequence[tuple[str, str]], report: ProgressCallback
 ) -> None:
@@ -68,7 +62,7 @@ async def wait_for_promotions(
 
     def find_missing() -> list[str]:
         """Return the clones that have fewer promoted instances than before the reboot."""
-        promoted = Counter(name for name, _ in list_promoted(backend.cluster))
+        promoted = Counter(name for name, _ in backend.cluster.promoted)
         return sorted(Counter(name for name, _ in before) - promoted)
 
     if not (missing := find_missing()):

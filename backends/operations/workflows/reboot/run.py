@@ -103,7 +103,6 @@ from backends.operations.workflows.reboot.plan import (
 from backends.operations.workflows.reboot.preconditions import why_cannot_leave_service
 from backends.operations.workflows.reboot.prediction import REBOOT, plan_turn
 from backends.operations.workflows.reboot.rejoin import (
-    list_promoted,
     manages_libvirt,
     rejoin,
     wait_for_libvirt,
@@ -395,7 +394,7 @@ class _Round:
         cluster = self._backend.cluster
         places = tuple((vm.id, vm.node) for vm in cluster.vms if vm.node is not None)
         self._note(Mark.BEGUN, node, places=places)
-        if promoted := list_promoted(cluster):
+        if promoted := cluster.promoted:
             self._note(Mark.PROMOTED, node, places=promoted)
 
     async def _evacuate(self, plan: EvacuationPlan, found: Report, examined: Cluster) -> None:

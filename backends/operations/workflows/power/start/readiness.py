@@ -11,7 +11,7 @@ from backends.model.shutdown import ResourceMark
 from backends.model.text import some_of
 from backends.operations.workflows.power.edits import is_cloned, list_homes, list_stopped_on_purpose
 from backends.operations.workflows.reboot.preconditions import list_members
-from backends.operations.workflows.reboot.rejoin import has_libvirt, list_promoted
+from backends.operations.workflows.reboot.rejoin import has_libvirt
 from backends.pacemaker.cib.dependencies import Dependencies
 from backends.pacemaker.cib.shared import read_shared
 
@@ -118,7 +118,7 @@ def find_missing_services(
     """Name what the VMs still wait for: resources and promotions from before the shutdown, and
     libvirt on their nodes."""
     hosts = {node.name for node in cluster.nodes if node.can_host and node.name not in without}
-    promotions = [name for name, _ in list_promoted(cluster)]
+    promotions = [name for name, _ in cluster.promoted]
     for mark, service in _list_awaited(cluster, needs, without):
         if missing := _list_missing_instances(cluster, service, hosts.intersection(mark.nodes)):
             yield from missing
@@ -149,7 +149,7 @@ def can_be_examined(cluster: Cluster, needs: Needs, vm: str, home: str) -> bool:
     node = cluster.node(home)
     if node is None or not node.can_host:
         return False
-    promoted = list_promoted(cluster)
+    promoted = cluster.promoted
     for name, needs_promotion in needs.get(vm, {}).items():
         service = cluster.resource(name)
         if service is None:

@@ -191,6 +191,7 @@ class _Start:
             await self._wait_while_services_start()
         else:
             await self._nodes.require(self._find_missing_services)
+        await run.supervisor.expectations.wait(run)  # A rule may need `pingd` on a VM's node.
 
     async def _find_missing_services(self) -> list[str]:
         """Name what the VMs still wait for: nodes or quorum, and after those the services."""
