@@ -6,16 +6,18 @@ attribute or a promotion score, and the scheduler plans what depends on it only 
 
 from __future__ import annotations
 
+import time
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
 
-from backends.model.cluster import Cluster, VMState
+from backends.model.cluster import CibVersion, Cluster, VMState
 from backends.model.errors import VmferryError
 from backends.model.plan import Action, ActionKind
 from backends.model.text import some_of, span_text
 from backends.operations.progress import Stage
 from backends.operations.sending.sender import Sender
+from backends.operations.states import SETTLED_WITHIN_S, is_busy, wait_for_pacemaker
 from backends.pacemaker.cib.agent_attributes import (
     list_missing_attributes,
     read_delay_s,
@@ -50,6 +52,8 @@ class Expectations:
         """How many instances of each resource are going to be promoted."""
         self._given_up: set[Place] = set()
         self._delay_s = 0.0
+        self._simulated: CibVersion | None = None
+        """The CIB about which the scheduler was asked last."""
 
     async def follow(self, run: Sender, before: Cluster, actions: Sequence[Action]) -> None:
         """Expect the actions that were predicted for a write, in the state `before` it. If they
@@ -69,7 +73,7 @@ class Expectations:
         expected = {vm: each for vm, each in first.items() if each.kind in _VERBS}
         self._actions |= expected
         if delay_s is not None:
-            self._delay_s, self._late = delay_s, set(expected)
+            self._delay_s, self._late, self._simulated = delay_s, set(expected), None
             self._starting = {(each.primitive, each.target) for each in services if each.target}
             self._promoted = _count_promoted_after(before, services)
             await self.wait(run)
@@ -86,23 +90,28 @@ class Expectations:
 
         Only the end of an operation waits `for_stops`, since a later write may prevent them.
         """
-        awaited = await self._describe_awaited(run, for_stops)
-        if awaited is None:
-            return
-        run.say(Stage.FOLLOWING, f"waiting for {awaited}", is_note=True)
+        awaited: str | None = None
+        idle_since = began = time.monotonic()
 
-        async def look_again() -> None:
-            nonlocal awaited
+        async def has_come(cluster: Cluster) -> bool:
+            nonlocal awaited, idle_since
             earlier, awaited = awaited, await self._describe_awaited(run, for_stops)
             if awaited not in (None, earlier):
                 run.say(Stage.FOLLOWING, f"waiting for {awaited}", is_note=True)
+            if is_busy(cluster) or cluster.stale_pacemaker():
+                idle_since = time.monotonic()
+            return awaited is None
 
-        limit_s = self._delay_s + MARGIN_S
-        await run.until(
-            lambda _: awaited is None, within_s=limit_s, idle=True, meanwhile=look_again
-        )
-        if awaited is not None:
-            waited = span_text(run.backend.limit_s(limit_s))
+        def is_overdue() -> bool:
+            limit_s = run.backend.limit_s(MARGIN_S) + self._delay_s
+            now = time.monotonic()
+            return now > idle_since + limit_s or now > began + SETTLED_WITHIN_S
+
+        is_due = await has_come(run.cluster)
+        if not is_due:
+            is_due = await wait_for_pacemaker(run.backend, has_come, is_overdue=is_overdue)
+        if not is_due:
+            waited = span_text(time.monotonic() - began)
             run.say(Stage.FOLLOWING, f"gave up waiting for {awaited} after {waited}", is_note=True)
             self._given_up.update(await self._find_missing_attributes(run))
             self._late.difference_update(self._list_late(for_stops))
@@ -127,9 +136,11 @@ class Expectations:
         if self._promoted:
             return f"{some_of(sorted(self._promoted))} to be promoted"
 
-        if self._list_late(for_stops):
+        version = run.cluster.version
+        if self._list_late(for_stops) and (version is None or version != self._simulated):
             with suppress(VmferryError):  # Without an answer, they are still awaited.
                 planned = await run.backend.simulate(())
+                self._simulated = version
                 self._late -= {each.resource for each in planned if not each.is_blocked}
                 await run.backend.catch_up()  # It plans nothing for what has begun meanwhile.
             self.observe(run.cluster)
@@ -146,7 +157,7 @@ class Expectations:
     async def _find_missing_attributes(self, run: Sender) -> dict[Place, str]:
         """Return the attributes that running or starting agents have yet to set. That includes
         agents which no write of this run has started, as after a boot or an interruption."""
-        places = set()
+        places: set[Place] = set()
         for resource in run.cluster.resources:
             if sets_attribute(resource.agent) and resource.managed:
                 places.update((resource.id, node) for node, _ in resource.roles)

@@ -8,8 +8,10 @@ import pytest
 from backends.model.commands import node_commands
 from backends.model.errors import WorkflowFailed
 from backends.model.plan import Action, ActionKind
+from backends.operations.planning.proposal import Context
 from backends.operations.resume import resume
-from support.operations.acts import end_standby
+from backends.operations.workflows.unstandby import propose_unstandby
+from support.operations.acts import confirm, end_standby
 from support.operations.scene import boots, place, rebooted, typed
 from support.operations.states import service, with_resources
 from support.pacemaker import cibs
@@ -126,6 +128,23 @@ async def test_a_migration_that_never_comes_is_a_failure(backend, journal, agent
     assert error.what == f"charlie is out of standby; but Pacemaker did not {action} as planned"
     assert time.monotonic() - began < 60
     assert not backend.cluster.records and not unfinished(journal)
+
+
+async def test_the_time_of_a_slow_scheduler_counts_toward_the_limit(backend, journal):
+    add_clone(backend, "ping", START, going_home(backend))
+    set_pingd(backend)
+    simulate = backend.simulate
+
+    async def simulate_slowly(commands):
+        await asyncio.sleep(5)
+        backend.world.execute(("crm_attribute", "-N", "alpha", "-n", "age", "-v", str(time.time())))
+        return await simulate(commands)
+
+    proposal = await propose_unstandby(Context(backend, journal), "charlie")
+    backend.before_sending("standby", lambda: setattr(backend, "simulate", simulate_slowly))
+    began = time.monotonic()
+    assert "as planned" in str(await failure_of(carry_out(confirm, proposal)))
+    assert time.monotonic() - began < 120
 
 
 async def test_a_later_run_keeps_the_protection_until_pingd_is_there(backend, journal):
