@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import json
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import pairwise
 
 FAILED, REFUSED, INTERRUPTED = 1, 4, 130
 CONSENT = "--allow-reboot"
 _TAKE_A_VALUE = ("--for", "--name", "--definition", "--until", "--at-once", "--within")
-_NAME_A_NODE = ("evacuate", "unstandby", "failback")
+_NAME_A_NODE = ("evacuate", "unstandby", "failback", "rolling-reboot")
+
+Roles = dict[str, dict[str, str]]
+"""By resource and node: its role there, or the operation that is pending."""
 
 
 @dataclass(frozen=True)
@@ -61,6 +64,10 @@ class Call:
     code: int
     stdout: str = ""
     stderr: str = ""
+    roles: Roles = field(default_factory=dict)
+    """What Pacemaker showed at the moment of its exit."""
+    failed_copy: str = ""
+    """The VM whose copy the search has made fail meanwhile."""
 
     @property
     def documents(self) -> list[dict]:

@@ -5,9 +5,9 @@ from __future__ import annotations
 import os
 import signal
 import subprocess
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryFile
@@ -15,8 +15,18 @@ from tempfile import TemporaryFile
 from lab import Lab
 from lab.pace import ENDLESS_MIB_PER_S, UNLIMITED_MIB_PER_S
 from search.calls import CONSENT, Call, Command
-from search.oracle import Observation
-from search.steps import AT_ONCE, COLLEAGUE, CTRL_C, FAILING, RACED, is_copying, set_speed
+from search.oracle import Observation, read_roles
+from search.spelling import respell
+from search.steps import (
+    AT_ONCE,
+    COLLEAGUE,
+    CTRL_C,
+    FAILING,
+    FAILING_BACK,
+    RACED,
+    is_copying,
+    set_speed,
+)
 from support.waiting import PATIENCE_S
 
 OPERATOR = "operator"
@@ -28,6 +38,8 @@ _OPTIONS = {"check": ("--timeout", f"{PATIENCE_S:.0f}"), "doctor": ("--json",)}
 class Desk:
     lab: Lab
     program: Path
+    spelling: Mapping[str, str] = field(default_factory=dict)
+    """What the operator types in place of these names of resources."""
 
     @property
     def log(self) -> Path:
@@ -49,21 +61,27 @@ class Desk:
         else:
             has_begun = partial(is_copying, lab, vm, before)
         with ExitStack() as running:
-            speed = running.enter_context(self._slowed(vm))
+            if mishap != FAILING_BACK:
+                speed = running.enter_context(self._slowed(vm))
             process, finish = running.enter_context(self._start(Command(own)))
-            finishes = [finish]
+            finishes, failed_copy = [finish], ""
+            if mishap == FAILING_BACK:
+                before = self._wait_until_away(vm, before, process)
+                has_begun = partial(is_copying, lab, vm, before)
+                speed = running.enter_context(self._slowed(vm, before.processes[vm]))
             lab.wait(
                 lambda: process.poll() is not None or has_begun(), 3 * PATIENCE_S, f"the {text}"
             )
             if process.poll() is not None:
-                pass
-            elif mishap == CTRL_C:
+                return [finish()]
+            if mishap == CTRL_C:
                 process.send_signal(signal.SIGINT)
                 with suppress(subprocess.TimeoutExpired):  # It may see a copy to its end.
                     process.wait(RACE_S)
-            elif mishap == FAILING:
+            elif mishap in (FAILING, FAILING_BACK):
                 source = before.processes[vm][0]
                 lab.run(source, "virsh", "domjobabort", lab.domains[vm], check=False)
+                failed_copy = vm
             elif mishap == RACED:
                 rival, finish = running.enter_context(self._start(Command(other), COLLEAGUE))
                 finishes.append(finish)
@@ -72,14 +90,28 @@ class Desk:
             else:
                 process.kill()
             speed(UNLIMITED_MIB_PER_S)
-            return [finish() for finish in finishes]
+            return [replace(finish(), failed_copy=failed_copy) for finish in finishes]
+
+    def _wait_until_away(
+        self, vm: str, before: Observation, process: subprocess.Popen[bytes]
+    ) -> Observation:
+        """Return the state with the node that the VM has moved to."""
+
+        def find_place() -> tuple[str, ...] | None:
+            if process.poll() is not None:
+                return before.processes[vm]
+            node = self.lab.where(vm)
+            return (node,) if node and node not in before.processes[vm] else None
+
+        place = self.lab.wait(find_place, 3 * PATIENCE_S, f"{vm} has left its node")
+        return replace(before, processes={**before.processes, vm: place})
 
     def _read_epoch(self) -> str:
         return self.lab.cib().get("epoch")
 
     @contextmanager
-    def _slowed(self, vm: str) -> Iterator[Callable[[int], None]]:
-        speed = partial(set_speed, self.lab, vm) if vm != AT_ONCE else lambda _: None
+    def _slowed(self, vm: str, nodes: Sequence[str] = ()) -> Iterator[Callable[[int], None]]:
+        speed = partial(set_speed, self.lab, vm, nodes=nodes) if vm != AT_ONCE else lambda _: None
         speed(ENDLESS_MIB_PER_S)
         yield speed
         speed(UNLIMITED_MIB_PER_S)  # The end of a job may have restored the old limit.
@@ -95,7 +127,7 @@ class Desk:
         options = _OPTIONS.get(command.verb, ("--yes", "--json", "--log", self.log))
         with TemporaryFile("w+") as stdout, TemporaryFile("w+") as stderr:
             process = subprocess.Popen(
-                (self.program, *login, *command.words, *options),
+                (self.program, *login, *respell(command.text, self.spelling).split(), *options),
                 env={"PATH": os.environ["PATH"], "HOME": str(lab.base / who), "LANG": "C.UTF-8"},
                 stdin=subprocess.DEVNULL,
                 stdout=stdout,
@@ -106,9 +138,10 @@ class Desk:
 
             def finish() -> Call:
                 process.wait(3 * PATIENCE_S)
+                roles = {} if command.verb in _OPTIONS else read_roles(lab)
                 stdout.seek(0)
                 stderr.seek(0)
-                return Call(command, process.returncode, stdout.read(), stderr.read())
+                return Call(command, process.returncode, stdout.read(), stderr.read(), roles)
 
             try:
                 yield process, finish

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from search.calls import CONSENT, FAILED, REFUSED, Call, Command
+from search.forecasts import list_actions
 from search.oracle import Observation, Places
 
 _OPTIONAL_CONSENTS = ("needs_allow_unchecked", "needs_allow_state_loss", "needs_allow_overfill")
@@ -22,6 +23,11 @@ def find_unmet(command: Command, before: Observation, after: Observation) -> Ite
                 yield f"{node} is not in standby"
         case "unstandby" if in_standby:
             yield f"{node} is still in standby"
+        case "rolling-reboot":
+            if before.node_boot_ids[node] == after.node_boot_ids[node]:
+                yield f"{node} has not rebooted"
+            if in_standby != (node in before.configuration.owners("standby")):
+                yield f"{node} is {'still' if in_standby else 'no longer'} in standby"
         case "shutdown-cluster":
             yield from (f"{vm} still runs" for vm in after.processes)
         case "start-cluster":
@@ -97,12 +103,18 @@ def find_broken_plan(call: Call, before: Observation, after: Observation) -> Ite
     plan = call.plans[-1]
     if call.code == REFUSED or (call.code == FAILED and not _foretells_failure(plan)):
         yield f"the confirmed plan ended with exit code {call.code}: {call.last_words}"
-    elif "actions" in plan:
-        planned = _apply_plan(plan, before.processes)
-        for vm in sorted(after.configuration.vms):
-            if planned.get(vm, ()) != after.processes.get(vm, ()):
-                said, found = (" and ".join(p.get(vm, ())) for p in (planned, after.processes))
-                yield f"the plan had {vm} on {said or 'no node'}, but it is on {found or 'none'}"
+        return
+    if "actions" in plan:
+        vms = after.configuration.vms
+    elif call.code == 0:  # A rolling reboot tells only which VMs return.
+        vms = {action["resource"] for action in list_actions(plan)}
+    else:
+        return
+    planned = _apply_plan(plan, before.processes)
+    for vm in sorted(vms):
+        if planned.get(vm, ()) != after.processes.get(vm, ()):
+            said, found = (" and ".join(p.get(vm, ())) for p in (planned, after.processes))
+            yield f"the plan had {vm} on {said or 'no node'}, but it is on {found or 'none'}"
 
 
 def _is_confirmed(plan: dict, command: Command) -> bool:
@@ -127,7 +139,7 @@ def _foretells_failure(plan: dict) -> bool:
 
 def _apply_plan(plan: dict, places: Places) -> Places:
     planned = dict(places)
-    for action in (*plan["actions"], *plan.get("also", ())):
+    for action in list_actions(plan):
         if action["kind"] == "stop":
             planned.pop(action["resource"], None)
         elif action["target"]:

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from xml.etree.ElementTree import Element
 
 from lab import Lab
-from search.calls import Command
+from search.calls import Command, Roles
 from search.settings import Configuration, find_changes, read_configuration
 
 Places = Mapping[str, tuple[str, ...]]
@@ -29,6 +29,7 @@ class Observation:
     failed: frozenset[str] = frozenset()
     active: Places = field(default_factory=dict)
     """Where Pacemaker believes each resource to be."""
+    node_boot_ids: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def misplaced(self) -> list[str]:
@@ -59,7 +60,19 @@ def observe(lab: Lab) -> Observation:
         {node: _ORDER.findall(read_log(lab, node)) for node in lab.nodes},
         frozenset(each.get("op_key").rsplit("_", 2)[0] for each in status.iter("failure")),
         read_active(status),
+        {node: (lab.members[node].root / "run/boot_id").read_text() for node in lab.nodes},
     )
+
+
+def read_roles(lab: Lab) -> Roles:
+    """Take one quick look, without waiting for anything. A pending probe changes no role."""
+    roles: Roles = {}
+    for resource in lab.crm_mon().iter("resource"):
+        pending = resource.get("pending")
+        role = resource.get("role") if pending in (None, "Monitoring") else pending
+        for node in resource.iter("node"):
+            roles.setdefault(resource.get("id").partition(":")[0], {})[node.get("name")] = role
+    return roles
 
 
 def read_active(status: Element) -> Places:

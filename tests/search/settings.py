@@ -23,6 +23,7 @@ _ATTRIBUTES = {
     "unmanage": {"is-managed"},
     "evacuate": {"standby"},
     "unstandby": {"standby"},
+    "rolling-reboot": {"standby"},
     "shutdown-cluster": {"target-role", "vmferry-shutdown"},
     "start-cluster": {"target-role", "vmferry-shutdown"},
 }
@@ -167,7 +168,14 @@ def _read_settings(element: Element, owner: str) -> Iterator[Setting]:
             (owner, f"{element.get('name')} {key}", value) for key, value in element.items()
         )
     for child in element:
-        yield from _read_settings(child, owner)
+        if child.tag != "utilization" or not _sets_own_utilization(element):
+            yield from _read_settings(child, owner)
+
+
+def _sets_own_utilization(element: Element) -> bool:
+    """By default, VirtualDomain writes its guest's size to the CIB."""
+    is_off = element.find("*/nvpair[@name='autoset_utilization_cpu'][@value='false']") is not None
+    return element.get("type") == "VirtualDomain" and not is_off
 
 
 def _read_constraint(element: Element) -> Constraint:

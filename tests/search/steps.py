@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import suppress
 from functools import partial
 from random import Random
 
 from lab import Lab, site
 from lab.pace import ENDLESS_MIB_PER_S, UNLIMITED_MIB_PER_S
+from lab.system import LabError
 from search.advice import Advice
 from search.calls import CONSENT, Command
+from search.forecasts import list_copies, list_endangered
 from search.oracle import Observation
+from search.spelling import draw_spelling
 from support.waiting import PATIENCE_S
 
 HAND = "hand"
@@ -29,7 +33,16 @@ CTRL_C, FAILING, KILLED, ABANDONED, RACED = MISHAPS = (
 copy fails; or vmferry is killed, and the operator goes on; or a colleague does, without the
 journal. `raced VM COMMAND & OTHER`: a colleague begins another command then. `ctrl-c - COMMAND`
 presses Ctrl-C as soon as the command has changed the CIB."""
+FAILING_BACK = f"{FAILING}-back"
+"""`failing-back VM rolling-reboot NODE`: the copy fails with which the VM returns."""
 AT_ONCE = "-"
+_MAY_MIGRATE = (
+    *("move", "evacuate", "unstandby", "failback", "balance", "rolling-reboot", "undo"),
+    *("ban", "prefer", "clear", "cleanup", "start", "manage", "maintenance"),
+)
+_PREVIEW_CHANCE = 0.5
+_FAILURE_CHANCE = 0.5
+"""For a previewed plan. If it warns of what a failed copy would stop, that copy always fails."""
 _CONSENT_CHANCE = 0.35
 _COLLEAGUE_CHANCE = 0.3
 _ADVICE_CHANCE = 0.5
@@ -47,10 +60,14 @@ def draw_steps(
     others: Sequence[str],
     look: Callable[[], Observation],
     listen: Callable[[], Sequence[Advice]],
+    preview: Callable[[str], dict | None],
     *,
     mishaps: bool = False,
 ) -> Iterator[str]:
-    """Endless steps. Each makes sense in the state that the one before has left."""
+    """Endless steps. Each makes sense in the state that the one before has left.
+
+    `preview` returns the plan of a command, if it has one.
+    """
     followed, tried, last = set(), set(), None
     while True:
         if command := _draw_advice(random, listen(), followed):
@@ -76,10 +93,25 @@ def draw_steps(
                 consents = not step.startswith(_WITHOUT_CONSENT)
                 if consents and random.random() < _CONSENT_CHANCE:
                     step = f"{step} {CONSENT}"
+                if step.partition(" ")[0] in _MAY_MIGRATE and random.random() < _PREVIEW_CHANCE:
+                    step = _draw_failure(random, step, preview(step))
                 is_anybodys = not step.startswith((*MISHAPS, "undo"))
                 if mishaps and is_anybodys and random.random() < _COLLEAGUE_CHANCE:
                     step = f"{COLLEAGUE} {step}"
-                yield step
+                yield draw_spelling(random, step, _DOMAINS)
+
+
+def _draw_failure(random: Random, step: str, plan: dict | None) -> str:
+    """Return the step, perhaps with the failure of one of the copies in its plan."""
+    if not plan or plan["refusal"]:
+        return step
+    copies = [vm for vm in list_copies(plan) if vm in _DOMAINS]
+    if dangerous := [vm for vm in copies if list_endangered(plan, vm)]:
+        return f"{FAILING} {random.choice(dangerous)} {step}"
+    if not copies or random.random() >= _FAILURE_CHANCE:
+        return step
+    mishap = random.choice((FAILING, FAILING_BACK)) if step.startswith("rolling") else FAILING
+    return f"{mishap} {random.choice(copies)} {step}"
 
 
 def _draw_advice(
@@ -107,6 +139,8 @@ def _list_ways_back(state: Observation) -> Iterator[Episode]:
         yield 25, f"start {name}"
     for name in configuration.owners("maintenance") + configuration.owners("maintenance-mode"):
         yield 12, f"maintenance {name} --end"
+    for vm in sorted(state.failed & configuration.vms):
+        yield 5, f"cleanup {vm}"
     for name in configuration.owners("is-managed", "false"):
         yield 10, f"manage {name}"
     for vm in sorted(state.processes.keys() - configuration.vms):
@@ -120,14 +154,15 @@ def _list_changes(
     configuration = state.configuration
     yield 1, f"{random.choice(('stop', 'restart', 'refresh'))} {random.choice(others)}"
     yield 1, f"shutdown-cluster{random.choice(('', ' --until guests'))}, start-cluster"
-    yield 0.5, "balance"
+    yield 1, "balance"
+    yield 2, f"rolling-reboot {random.choice(nodes)}"
     if not (running := _list_running(state)):
         return
     vm, other = random.choices(running, k=2)
     source = state.processes[vm][0]
     vms = random.choice((vm, vm, ",".join(dict.fromkeys((vm, other)))))
     yield 1, f"refresh {vm}"
-    yield 1, f"{HAND} fail {vm} {source}, cleanup {vm}"
+    yield 1.5, f"{HAND} fail {vm} {source}, cleanup {vm}"
     yield 0.5, f"{HAND} fail {vm} {source}"
     yield 2.5, f"{random.choice(('stop', 'restart', 'restart', 'unmanage'))} {vms}"
     yield 0.7, f"{random.choice(('stop', 'unmanage', 'maintenance'))} {vm}, undo"
@@ -243,6 +278,7 @@ def is_copying(lab: Lab, vm: str, state: Observation) -> bool:
     )
 
 
-def set_speed(lab: Lab, vm: str, mib_per_s: int) -> None:
-    for node in lab.nodes:
-        lab.run(node, "virsh", "migrate-setspeed", lab.domains[vm], mib_per_s, check=False)
+def set_speed(lab: Lab, vm: str, mib_per_s: int, nodes: Sequence[str] = ()) -> None:
+    for node in nodes or lab.nodes:
+        with suppress(LabError):  # The node is rebooting.
+            lab.run(node, "virsh", "migrate-setspeed", lab.domains[vm], mib_per_s, check=False)

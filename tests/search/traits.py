@@ -9,12 +9,11 @@ from xml.etree.ElementTree import Element, fromstring, tostring
 
 from lab import Lab, reset, site
 from lab.cib import CLONE
+from search.defaults import DEFAULT, FAST_DAMPEN_S, SLOW, draw_defaults, restore_default
 
 SITE = "site"
 """The lab is that of `lab.site`. Its bans and homes give way to those that are drawn."""
 SINGLE_VMS = tuple(vm.name for vm in site.VMS if not vm.group)
-DAMPEN_S = 1
-"""How long the attribute of the ping resource takes to reach the CIB."""
 _LIFETIMES = {"running": "2099-01-01 00:00:00 +00:00", "expired": "2021-03-04 10:00:00 +00:00"}
 _LATE = ("home", "standby", "maintenance")
 """These are added when the VMs have settled, as at a real site."""
@@ -40,10 +39,11 @@ def draw_traits(random: Random, nodes: Sequence[str]) -> list[str]:
         f"order {pick(2)}": 0.25,
         f"set {random.choice(('colocation', 'order'))} {pick(3)}": 0.1,
         f"colocation mail {pick(1)} INFINITY": 0.1,
-        f"promotable {random.choice((1, 2, 2))} {pick(1)}": 0.15,
-        f"ping {pick(2)}": 0.2,
+        f"promotable {random.choice((1, 2, 2))} {pick(random.choice((1, 2)))}": 0.25,
+        f"ping {pick(2)}": 0.3,
         f"utilization {random.choice(('balanced', 'utilization'))} {7 - len(nodes)}": 0.15,
         f"preference {location()} 200": 0.2,
+        f"preference {location()} INFINITY": 0.3,
         f"rule {location()} {random.choice((50, 500, 500, 'INFINITY'))}": 0.35,
         f"ban {location()}{lifetime()}": 0.6,
         f"ban {location()} {random.choice(tuple(_LIFETIMES))}": 0.25,
@@ -54,7 +54,8 @@ def draw_traits(random: Random, nodes: Sequence[str]) -> list[str]:
     homes = random.choice((0.0, 0.5, 0.9, 0.9))
     chances |= {f"home {name}{lifetime()}": homes for name in placed}
     chances[f"{random.choice(('standby', 'maintenance'))} {random.choice(nodes)}"] = 0.3
-    return [SITE, *(trait for trait, chance in chances.items() if random.random() < chance)]
+    traits = [SITE, *(trait for trait, chance in chances.items() if random.random() < chance)]
+    return [*traits, *draw_defaults(random, traits)]
 
 
 def other_resources(traits: Sequence[str]) -> list[str]:
@@ -68,8 +69,9 @@ def configure(configuration: Element, traits: Sequence[str]) -> None:
     for parameters in configuration.iter("instance_attributes"):
         for limit in parameters.findall("nvpair[@name='migration_speed']"):
             parameters.remove(limit)
-    for trait in traits:
-        if not trait.startswith(_LATE):
+    # A default also applies to the resources that other traits add.
+    for trait in sorted(traits, key=lambda trait: trait.startswith(DEFAULT)):
+        if not trait.startswith((*_LATE, SLOW)):
             _add_trait(configuration, trait)
 
 
@@ -152,15 +154,16 @@ def _add_trait(configuration: Element, trait: str) -> None:
             for vm in vms:
                 constrain("colocation", f'rsc="{vm}" with-rsc="{CLONE}" score="INFINITY"')
                 constrain("order", f'first="{CLONE}" then="{vm}"')
-        case ["promotable", most, vm]:
+        case ["promotable", most, *vms]:
             meta = {"promotable": "true", "promoted-max": most}
             add("resources", _clone("promotable", "Stateful", {}, meta))
             promoted = 'with-rsc="promotable-clone" with-rsc-role="Promoted"'
-            constrain("colocation", f'rsc="{vm}" {promoted} score="INFINITY"')
             promote = 'first="promotable-clone" first-action="promote"'
-            constrain("order", f'{promote} then="{vm}" then-action="start"')
+            for vm in vms:
+                constrain("colocation", f'rsc="{vm}" {promoted} score="INFINITY"')
+                constrain("order", f'{promote} then="{vm}" then-action="start"')
         case ["ping", *vms]:
-            parameters = {"host_list": "127.0.0.1", "dampen": f"{DAMPEN_S}s", "attempts": "1"}
+            parameters = {"host_list": "127.0.0.1", "dampen": f"{FAST_DAMPEN_S}s", "attempts": "1"}
             add("resources", _clone("ping", "ping", parameters, {}))
             rule = (
                 '<rule score="-INFINITY" boolean-op="or">'
@@ -181,6 +184,8 @@ def _add_trait(configuration: Element, trait: str) -> None:
             configuration.find("rsc_defaults//*[@name='resource-stickiness']").set("value", score)
         case ["live", vm]:
             add(f".//primitive[@id='{vm}']", _pairs("meta_attributes", {"allow-migrate": "true"}))
+        case ["default", name]:
+            restore_default(configuration, name)
         case _:
             raise ValueError(f"no such trait: {trait}")
 

@@ -20,15 +20,19 @@ from lab.reset import REPLACE
 from search.advice import Advice, collect_advice, find_bad_advice
 from search.bare import find_bare_way, is_needed
 from search.calls import CONSENT, FAILED, INTERRUPTED, REFUSED, Call, Command
+from search.defaults import find_longest_silence_s, prepare_nodes
 from search.desk import OPERATOR, Desk
+from search.forecasts import find_false_warnings, list_endangered, list_open_actions
 from search.goals import find_broken_plan, find_unmet
-from search.oracle import Observation, find_faults, observe, read_log
+from search.oracle import Observation, find_faults, observe, read_log, read_roles
 from search.reports import find_untrue_check, find_untrue_findings
+from search.spelling import read_spelling
 from search.steps import (
     ABANDONED,
     ADVISED,
     COLLEAGUE,
     FAILING,
+    FAILING_BACK,
     HAND,
     MISHAPS,
     do_by_hand,
@@ -36,7 +40,6 @@ from search.steps import (
     set_speed,
 )
 from search.traits import (
-    DAMPEN_S,
     SITE,
     configure,
     configure_late,
@@ -44,7 +47,6 @@ from search.traits import (
     other_resources,
 )
 from support.paths import PROGRAM
-from support.plans import warned_of
 from support.waiting import PATIENCE_S
 
 ABANDONED_WITHIN_S = 60
@@ -113,7 +115,7 @@ def search(
     with _begin(Script(len(nodes), tuple(traits)), program) as trial:
         others = other_resources(traits)
         look, listen = (lambda: trial.state), (lambda: trial.advice)
-        steps = draw_steps(random, nodes, others, look, listen, mishaps=mishaps)
+        steps = draw_steps(random, nodes, others, look, listen, trial.preview, mishaps=mishaps)
         while len(trial.result.operations) < operations:
             trial.take(next(steps))
         return trial.result
@@ -148,8 +150,7 @@ def _begin(script: Script, program: Path) -> Iterator[_Trial]:
     with Lab.up(script.nodes, base=base, owner=os.getpid(), is_site=is_site) as lab:
         lab.enter_network()
         lab.wait_guests()
-        for node in lab.nodes:  # the nodes have no ping, and the agent only needs its exit code
-            lab.run(node, "ln", "-sf", "/bin/true", "/usr/bin/ping")
+        prepare_nodes(lab, script.traits)
         yield _Trial(lab, script, program)
 
 
@@ -161,7 +162,7 @@ def _find_last_try(calls: Sequence[Call]) -> Call:
 class _Trial:
     def __init__(self, lab: Lab, script: Script, program: Path) -> None:
         self._lab, self._desk = lab, Desk(lab, program)
-        self._quiet_s = 0.3 + DAMPEN_S * ("ping" in other_resources(script.traits))
+        self._quiet_s = 0.3 + find_longest_silence_s(script.traits)
         self._names = {*lab.nodes, *lab.domains, *lab.domains.values(), "mail"}
         self._names.update(other_resources(script.traits))
         self.result = Result(script)
@@ -171,18 +172,27 @@ class _Trial:
         """The state before the last step, if `undo` has to bring it back."""
         self._started_to: Observation | None = None
         """The state before the cluster was shut down."""
+        self._late: list[str] = []
+        """The planned actions of this step that came after their command had exited."""
         self._reports: list[Call] = []
         self._reported: Observation | None = None
         self._add_traits(script.traits)
         self.state = observe(lab)
 
-    def take(self, step: str) -> None:
+    def preview(self, command: str) -> dict | None:
+        plans = self._desk.run(Command(f"{command} --dry-run")).plans
+        return plans[-1] if plans else None
+
+    def take(self, typed: str) -> None:
+        """Run and judge a step. The oracle gets it with the names of resources."""
         lab, result = self._lab, self.result
-        first, _, rest = step.partition(" ")
+        first, _, rest = typed.partition(" ")
         advice = next((each for each in self.advice if each.command.text == rest), None)
-        if (first == ADVISED and not advice) or (first == "undo" and not self._undone_to):
+        if (first == ADVISED and not advice) or ("undo" in typed.split() and not self._undone_to):
             return
-        result.script = replace(result.script, steps=(*result.script.steps, step))
+        result.script = replace(result.script, steps=(*result.script.steps, typed))
+        step, spelling = read_spelling(typed, lab.domains)
+        self._desk, self._late = replace(self._desk, spelling=spelling), []
         if first == HAND:
             if not do_by_hand(lab, step, self.state, self._is_idle):
                 self._wait_idle()
@@ -200,6 +210,7 @@ class _Trial:
             *self._judge_harm(step, calls, before),
             *(f"guest: two guests of {vm} ran" for vm in lab.consoles.ran_twice(printed)),
             *self._judge_result(step, calls, before),
+            *self._late,
             *(f"report: {each}" for each in find_untrue_check(reports[0], self.state, lab.nodes)),
             *(f"report: {each}" for each in find_untrue_findings(reports[1], self.state)),
         ]
@@ -223,30 +234,59 @@ class _Trial:
 
     def _call(self, step: str) -> list[Call]:
         """Run the step's command, and those that follow from its mishap."""
-        desk = self._desk
         first, _, rest = step.partition(" ")
         if first == COLLEAGUE:
-            calls = [desk.run(Command(rest), COLLEAGUE)]
-        elif first not in MISHAPS:
-            calls = [desk.run(Command(rest if first == ADVISED else step))]
+            calls = [self._run(Command(rest), COLLEAGUE)]
+        elif first not in (*MISHAPS, FAILING_BACK):
+            calls = [self._run(Command(rest if first == ADVISED else step))]
         else:
             vm, _, text = rest.partition(" ")
-            calls = desk.run_with_mishap(first, vm, text, self.state)
+            calls = self._desk.run_with_mishap(first, vm, text, self.state)
+            if len(calls) == 1:
+                self._watch_exit(calls[0])
             calls += self._recover(first, vm, calls[0])
         while calls[-1].code == 0 and "Undo again" in calls[-1].last_line:
-            calls.append(desk.run(calls[-1].command))  # It restores one constraint at a time.
+            calls.append(self._run(calls[-1].command))  # It restores one constraint at a time.
+        if calls[0].command.verb == "rolling-reboot":
+            calls += self._finish_rolling_reboot(calls[0])
         if calls[0].command.verb == "abort":
             set_speed(self._lab, calls[0].command.names[0], UNLIMITED_MIB_PER_S)
         return calls
+
+    def _run(self, command: Command, who: str = OPERATOR) -> Call:
+        call = self._desk.run(command, who)
+        self._watch_exit(call)
+        return call
+
+    def _watch_exit(self, call: Call) -> None:
+        """Note the planned actions that had not happened at the exit, but happen by themselves."""
+        if call.code not in (0, FAILED) or not (waiting := list_open_actions(call, call.roles)):
+            return
+        self._wait_idle()
+        if late := sorted(waiting - list_open_actions(call, read_roles(self._lab))):
+            self._late.append(
+                f"exit: {call.command.verb} exited with {call.code} before {', '.join(late)}"
+            )
+
+    def _finish_rolling_reboot(self, call: Call) -> list[Call]:
+        """Continue after a failed copy, and give up after any other failure."""
+        calls = [call]
+        if call.code == FAILED and call.failed_copy:
+            self._wait_idle()
+            calls.append(self._run(Command("rolling-reboot --continue")))
+        if call.code == FAILED and calls[-1].code != 0:
+            calls.append(self._run(Command("rolling-reboot --end --start")))
+        self._lab.wait_online()
+        return calls[1:]
 
     def _recover(self, mishap: str, vm: str, call: Call) -> list[Call]:
         """Do what vmferry advises after a mishap. After a kill, the manual says `clear`."""
         self._wait_idle()
         advised = [each.command for each in collect_advice(call, self._names) if each.problem]
         if call.code == INTERRUPTED:
-            return [self._desk.run(command) for command in advised or [call.command]]
+            return [self._run(command) for command in advised or [call.command]]
         if call.code != -signal.SIGKILL:
-            return [self._desk.run(command) for command in advised if command.verb == "abort"]
+            return [self._run(command) for command in advised if command.verb == "abort"]
         consent = f" {CONSENT}" * call.command.has(CONSENT)
         if mishap != ABANDONED:
             return [self._desk.run(Command(f"clear {vm}{consent}"))]
@@ -264,14 +304,18 @@ class _Trial:
         consent = {vm for call in calls for vm in call.consent}
         if main.command.verb == "abort" and main.code == REFUSED:
             consent = set(before.boot_ids)  # The move by hand goes on, with all its effects.
-        if step.startswith(FAILING) or any(call.command.verb == "abort" for call in calls[1:]):
+        if step.startswith(f"{FAILING} "):  # No warning is about the way back.
+            yield from (f"warning: {each}" for each in find_false_warnings(main, before, after))
+        if main.failed_copy or any(call.command.verb == "abort" for call in calls[1:]):
             plans = (plan for call in calls if call.code != REFUSED for plan in call.plans)
-            warned = {vm for plan in plans for vm in warned_of(plan, step.split()[1])} - consent
+            failed = step.split()[1]
+            warned = {vm for plan in plans for vm in list_endangered(plan, failed)} - consent
             self.result.warned += sum(
                 before.boot_ids.get(vm) != after.boot_ids.get(vm) for vm in warned
             )
             consent |= warned
-        unfinished = _find_last_try(calls).code != 0
+        is_continued = calls[-1].command.has("--continue")
+        unfinished = _find_last_try(calls).code != 0 and not is_continued
         # A colleague's move or `clear` has its own purpose; one that was advised has none.
         commands = [main.command, *(each.command for each in calls[1:2] if " & " in step)]
         verdicts = [
@@ -294,8 +338,12 @@ class _Trial:
         if call.code == 0:
             unmet = find_unmet(command, earlier or before, after)
             yield from (f"goal: exit code 0, but {each}" for each in unmet)
-        if step.startswith(MISHAPS) and call.code != REFUSED:
-            return  # Its own copy was disturbed, unless it was refused before that.
+        if command.verb == "rolling-reboot" and calls[-1].command.has("--continue"):
+            unmet = find_unmet(command, before, after)
+            yield from (f"goal: --continue exited with 0, but {each}" for each in unmet)
+        is_disturbed = call.failed_copy if step.startswith(FAILING) else step.startswith(MISHAPS)
+        if is_disturbed and call.code != REFUSED and not (call.failed_copy and call.code == 0):
+            return  # Neither refused before the mishap, nor a success in spite of a failed copy.
         if len(calls) == 1 and not before.misplaced:
             yield from (f"plan: {each}" for each in find_broken_plan(call, before, after))
         if call.code and (way := find_bare_way(lab, command, after)):
@@ -321,10 +369,10 @@ class _Trial:
     def _remember(
         self, step: str, calls: Sequence[Call], reports: Sequence[Call], before: Observation
     ) -> None:
-        main, after = calls[0], self.state
-        self.result.operations.append((step, main.code, main.last_words))
+        main, after, typed = calls[0], self.state, self.result.script.steps[-1]
+        self.result.operations.append((typed, main.code, main.last_words))
         self.result.transcript += (
-            step,
+            typed,
             *(f"  {call.command.verb} exits with {call.code}: {call.last_words}" for call in calls),
             f"  {reports[0].stdout.partition(' | ')[0]}",
         )

@@ -10,10 +10,13 @@ from backends.model.replace import replace
 from lab import site
 from search.advice import collect_advice, find_bad_advice
 from search.calls import Call, Command
+from search.defaults import find_longest_silence_s
+from search.forecasts import find_false_warnings, list_copies, list_open_actions
 from search.goals import find_broken_plan, find_unmet
 from search.oracle import Observation, find_faults
 from search.reports import find_untrue_check, find_untrue_findings
 from search.settings import read_configuration
+from search.spelling import draw_spelling, read_spelling, respell
 from search.traits import configure, configure_late, draw_traits
 from search.trial import Script
 
@@ -168,6 +171,71 @@ def test_an_advised_option_may_not_leave_a_guest_stopped_in_place_of_a_restart()
     assert list(find_bad_advice(advice, followed, state(), state(None))) == [
         "it leaves web1 stopped"
     ]
+
+
+@pytest.mark.parametrize(
+    ("kind", "roles", "is_open"),
+    [
+        ("migrate", {"bravo": "Started"}, False),
+        ("migrate", {"alpha": "Started"}, True),
+        ("migrate", {"alpha": "Stopping", "bravo": "Started"}, True),
+        ("start", {"bravo": "Starting"}, True),
+        ("start", {"bravo": "Promoted"}, False),
+        ("promote", {"bravo": "Unpromoted"}, True),
+        ("stop", {"bravo": "Stopping"}, True),
+        ("stop", {}, False),
+    ],
+)
+def test_a_planned_action_is_open_until_pacemaker_shows_its_result(kind, roles, is_open):
+    ended = call("unstandby bravo", 0, plan({"kind": kind, "resource": "x:1", "target": "bravo"}))
+    assert bool(list_open_actions(ended, {"x": roles})) == is_open
+
+
+def test_a_rolling_reboot_has_to_reboot_its_node_and_bring_the_vms_back():
+    turn = {"node": "alpha", "vms": [{"vm": "web1", "fate": "moves live"}], "not_back": []}
+    planned = plan(nodes=[turn], left_out=[])
+    del planned["actions"]
+    ended = call("rolling-reboot alpha", 0, planned)
+    before, after = (replace(state(), node_boot_ids={"alpha": each}) for each in "ab")
+    assert list_copies(planned) == ["web1"]
+    assert not any(find_unmet(ended.command, before, after))
+    assert any(find_unmet(ended.command, before, before))
+    assert not any(find_broken_plan(ended, before, after))
+    assert any(find_broken_plan(ended, before, state("bravo")))
+
+
+@pytest.mark.parametrize(
+    ("warning", "boot_id", "is_false"),
+    [
+        ("if the migration of db1 fails, Pacemaker also stops the guest of web1", "a", True),
+        ("if the migration of db1 fails, Pacemaker also stops the guest of web1", "b", False),
+        ("if the migration of db2 fails, Pacemaker also stops the guest of web1", "a", False),
+        ("db1 and web1 migrate at the same time: if one migration fails, it may stop", "a", False),
+    ],
+)
+def test_a_guest_has_to_stop_if_a_warning_says_so(warning, boot_id, is_false):
+    ended = replace(call("move db1 bravo", 1, plan(warnings=[warning])), failed_copy="db1")
+    after = replace(state(), boot_ids={"web1": boot_id})
+    assert any(find_false_warnings(ended, state(), after)) == is_false
+
+
+def test_the_oracle_reads_resources_whichever_names_are_typed():
+    domains, step = {"p_a": "a", "p_ab": "ab"}, "move p_a,p_ab bravo"
+    spelled = {draw_spelling(Random(seed), step, domains) for seed in range(20)}
+    assert len(spelled) == 4
+    for typed in spelled:
+        resolved, spelling = read_spelling(typed, domains)
+        assert (resolved, respell(resolved, spelling)) == (step, typed)
+    assert read_spelling("adopt a --name p_a", domains)[0] == "adopt a --name p_a"
+
+
+def test_a_default_removes_the_value_of_the_lab_and_lengthens_the_wait():
+    configuration = fromstring(site.cib_xml(NODES)).find("configuration")
+    traits = ["default ping", "default interleave", f"ping {site.WEB1}"]
+    configure(configuration, traits)
+    names = {each.get("name") for each in configuration.iter("nvpair")}
+    assert names & {"dampen", "attempts", "interleave", "host_list"} == {"host_list"}
+    assert (find_longest_silence_s(traits), find_longest_silence_s(traits[1:])) == (5, 1)
 
 
 def test_drawn_traits_give_a_configuration_without_duplicate_ids():
