@@ -140,7 +140,7 @@ def _list_ways_back(state: Observation) -> Iterator[Episode]:
     for name in configuration.owners("maintenance") + configuration.owners("maintenance-mode"):
         yield 12, f"maintenance {name} --end"
     for vm in sorted(state.failed & configuration.vms):
-        yield 5, f"cleanup {vm}"
+        yield 8, f"cleanup {vm}"
     for name in configuration.owners("is-managed", "false"):
         yield 10, f"manage {name}"
     for vm in sorted(state.processes.keys() - configuration.vms):

@@ -15,7 +15,7 @@ SITE = "site"
 """The lab is that of `lab.site`. Its bans and homes give way to those that are drawn."""
 SINGLE_VMS = tuple(vm.name for vm in site.VMS if not vm.group)
 _LIFETIMES = {"running": "2099-01-01 00:00:00 +00:00", "expired": "2021-03-04 10:00:00 +00:00"}
-_LATE = ("home", "standby", "maintenance")
+_LATE = ("home", "standby", "maintenance", "failed")
 """These are added when the VMs have settled, as at a real site."""
 
 
@@ -48,6 +48,7 @@ def draw_traits(random: Random, nodes: Sequence[str]) -> list[str]:
         f"ban {location()}{lifetime()}": 0.6,
         f"ban {location()} {random.choice(tuple(_LIFETIMES))}": 0.25,
         f"stickiness {random.choice((0, 0, 1, 'INFINITY', 'INFINITY'))}": 0.45,
+        f"failed {pick(1)}": 0.25,
         f"live {site.DB1}": 0.6,
         f"first {site.MAIL1}": 0.8,
     }

@@ -399,6 +399,10 @@ class _Trial:
         configure_late(configuration, traits, places)
         lab.cluster.ask(*REPLACE, stdin=tostring(configuration, encoding="unicode"))
         self._wait_idle()
+        for vm in (trait.split()[1] for trait in traits if trait.startswith("failed ")):
+            if node := lab.where(vm):  # A failure that nobody has cleaned up.
+                lab.run(node, "crm_resource", "--fail", "--resource", vm, "--node", node)
+                self._wait_idle()
 
     def _wait_idle(self) -> None:
         self._lab.wait(self._is_idle, PATIENCE_S, f"the cluster is idle: {self.result.script}")
