@@ -88,8 +88,10 @@ def read_ties(
     root: etree._Element, members: Mapping[str, tuple[str, ...]], *, mandatory: bool = False
 ) -> Iterator[tuple[str, ...]]:
     """Primitives whose places depend on each other, by a group or a colocation of any score. A
-    clone ties nothing together, since it does not follow what runs with it. `mandatory`: only those
-    that must run on one node."""
+    clone does not follow what runs with it, so it ties together only what runs with its promoted
+    role: Pacemaker passes their scores on to each other. `mandatory`: only those that must run on
+    one node."""
+    with_promoted: dict[str, list[str]] = {}
     tops = (each for part in root.iterfind("configuration/resources") for each in part)
     cloned = {p.get("id") for each in tops if each.tag in _CLONES for p in each.iter("primitive")}
     for rule in root.iterfind("configuration/constraints/rsc_colocation"):
@@ -99,6 +101,10 @@ def read_ties(
             tie = (*members.get(dependent.id, ()), *members.get(other.id, ()))
             if cloned.isdisjoint(tie):
                 yield tie
+            elif other.state in ("promoted", "master") and not mandatory:
+                users = with_promoted.setdefault(other.id, [])
+                users += (name for name in tie if name not in cloned)
+    yield from map(tuple, with_promoted.values())
     for group in root.iterfind("configuration/resources/group"):
         if not mandatory or _has_option(group, "collocated"):
             yield members.get(group.get("id", ""), ())

@@ -1,9 +1,12 @@
 """Which VMs must run on one node, and what that means for their moves."""
 
+from unittest.mock import AsyncMock, Mock
+
 import pytest
 from lxml import etree
 
 from backends.analysis.moves.ties import merge_ties
+from backends.operations.checks.turns import find_companions
 from backends.pacemaker.cib.parser import parse_cib
 from backends.pacemaker.cib.stickiness import choose_lowered
 from support.pacemaker.cibs import cib, nvpairs, vm
@@ -35,6 +38,21 @@ def colocate(one, other, score="INFINITY"):
 def test_ties_follow_groups_and_mandatory_colocations(resources, constraints, expected):
     ties = parse_cib(cib(resources, constraints=constraints)).ties
     assert ["".join(each) for each in merge_ties(ties, {"a", "b", "c"})] == expected
+
+
+@pytest.mark.parametrize(
+    ("role", "expected"), [("Promoted", [("a", "b")]), ("Master", [("a", "b")]), ("Started", [])]
+)
+async def test_vms_on_the_promoted_role_of_one_clone_take_turns(role, expected):
+    """If one is blocked, Pacemaker draws the other back, and would restart it during its copy."""
+    constraints = "".join(
+        colocate(name, "ms").replace("/>", f' with-rsc-role="{role}"/>') for name in "ab"
+    )
+    text = cib(f'{THREE}<clone id="ms">{ADDRESS}</clone>', constraints=constraints)
+    backend = Mock(configuration=AsyncMock(return_value=text))
+    companions = await find_companions(backend, ["a", "b", "c"], moved=["a", "b", "c"])
+    assert [each.vms for each in companions] == expected
+    assert not merge_ties(parse_cib(text).ties, {"a", "b", "c"})  # They may still run apart.
 
 
 def test_tied_vms_share_their_lowered_stickiness():
