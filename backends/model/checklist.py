@@ -52,6 +52,9 @@ class Item(Struct, frozen=True):
 
     @property
     def route(self) -> str:
+        """The ends of the running migration, which may lead back; otherwise those of the move."""
+        if self.migration is not None and self.migration.target is not None:
+            return f"{self.migration.source} → {self.migration.target}"
         return " → ".join(filter(None, (self.source, self.target)))
 
 

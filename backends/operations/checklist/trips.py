@@ -38,7 +38,8 @@ def follow(trip: Trip, migration: Migration) -> Trip:
     if migration.phase is Phase.WAITING:
         return _with_status(trip, Status.WAITING, "waiting")
     active = _with_status(trip, Status.ACTIVE, migration.activity)
-    target = migration.target or trip.target
+    is_way_back = migration.target == trip.source
+    target = trip.target if is_way_back else migration.target or trip.target
     return replace(active, target=target, migration=migration, has_begun=True)
 
 

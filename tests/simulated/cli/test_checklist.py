@@ -5,10 +5,11 @@ import re
 import pytest
 
 from backends.model.checklist import Item, Status
+from backends.model.cluster import VM, Migration, Phase, VMState
 from backends.model.commands import node_commands
 from backends.operations.checklist.summary import summarize
 from backends.operations.checklist.tracking import Checklist, advance, close
-from backends.operations.checklist.trips import Trip, plan_trip
+from backends.operations.checklist.trips import Trip, arrive, follow, plan_trip
 from backends.operations.progress import Progress, Stage, TurnStep
 from support.cli.scene import calm, copying, end_of, on
 from support.cli.terminal import on_terminal
@@ -133,3 +134,12 @@ def test_the_summary_counts_a_live_move_whose_guest_has_failed_since():
     failed = Trip("web2", status=Status.FAILED, was_live=True)
     said = summarize(Checklist(vms=(moved, failed)), 9.0)
     assert said == "2 of 2 VMs moved live in 9 s; web2 failed afterwards"
+
+
+def test_a_vm_that_migrates_back_never_has_a_route_to_its_own_node():
+    vm = VM("web1", VMState.RUNNING, node="alpha", nodes=("alpha",))
+    way_back = Migration("web1", "bravo", "alpha", Phase.COPYING)
+    returning = follow(plan_trip(vm, "bravo", may_stop=False), way_back)
+    assert returning.route == "bravo → alpha"
+    back = arrive(returning, vm, "alpha", None)
+    assert (back.route, back.text) == ("alpha → bravo", "is back on alpha")
