@@ -90,11 +90,19 @@ class EvacuatedVM(Struct, frozen=True):
     """Whether it has to stay, and a standby would stop something that its guest uses."""
     advice: str | None = None
     """What would let another node run it, if a standby would stop it. It follows the VM's name."""
+    stops_after_move: bool = False
+    """Whether its guest is stopped although it has moved live, as when it is ordered after a VM
+    that the standby restarts."""
 
     def fate(self, way: EvacuationWay) -> Outcome:
         """Return what happens to the VM in this way of evacuating."""
         moved = way is EvacuationWay.VM_BY_VM and self.target is not None
-        return Outcome.LIVE if moved else self.by_standby
+        return Outcome.LIVE if moved and not self.stops_after_move else self.by_standby
+
+    def migrates(self, way: EvacuationWay) -> bool:
+        """Return whether the VM leaves the node live, whatever happens to it afterwards."""
+        moved = way is EvacuationWay.VM_BY_VM and self.target is not None
+        return moved or self.by_standby is Outcome.LIVE
 
     def goes_to(self, way: EvacuationWay) -> str | None:
         """Return the VM's new node in this way of evacuating; `None` if it stays or stops."""
@@ -153,7 +161,7 @@ class EvacuationPlan(Struct, frozen=True):
     def side_effects(self, way: EvacuationWay, *, standby: bool) -> tuple[Action, ...]:
         """Return Pacemaker's predicted actions beyond the planned moves and stops of VMs, such as
         the stop of the node's storage."""
-        own = {each.vm for each in self.vms if standby or each.fate(way) is Outcome.LIVE}
+        own = {each.vm for each in self.vms if standby or each.migrates(way)}
         actions = self.actions(way, standby=standby)
         return tuple(a for a in actions if a.resource not in own or a.target == self.node)
 
@@ -211,7 +219,7 @@ class EvacuationPlan(Struct, frozen=True):
                 continue
             if target == vm.node:
                 continue  # It is restarted where it already has its memory.
-            capacity.take([on_arrival(vm, is_live=leaving.fate(way) is Outcome.LIVE)], target)
+            capacity.take([on_arrival(vm, is_live=leaving.migrates(way))], target)
         return tuple(sorted(capacity.list_changes(), key=lambda each: each.node))
 
     @property
@@ -268,7 +276,7 @@ def _list_history_cleanups(leaving: Sequence[EvacuatedVM], way: EvacuationWay) -
     migrates live to a node where it has run before."""
     for each in leaving:
         target = each.goes_to(way)
-        if target in each.stayed_on and each.fate(way) is Outcome.LIVE:
+        if target in each.stayed_on and each.migrates(way):
             yield history_commands.clear_node_history(each.vm, target or "")
 
 
@@ -318,11 +326,11 @@ def make_evacuation_plan(
         (*targets, *here, *stopped_guests(cluster, (*standby, *moves, *clearing)))
     )
     vms = [vm for vm in map(cluster.vm, names) if vm is not None]
+    entries = (_plan_vm(cluster, node, vm, planned.get(vm.id), targets.get(vm.id)) for vm in vms)
+    late = targets.keys() & stopped_guests(cluster, clearing)
     plan = EvacuationPlan(
         node=node,
-        vms=tuple(
-            _plan_vm(cluster, node, vm, planned.get(vm.id), targets.get(vm.id)) for vm in vms
-        ),
+        vms=tuple(replace(each, stops_after_move=each.vm in late) for each in entries),
         by_moves=tuple(moves),
         by_standby=tuple(standby),
         by_clearing=tuple(clearing),
@@ -365,7 +373,8 @@ def with_risks(cluster: Cluster, plan: EvacuationPlan) -> EvacuationPlan:
 
     def live(way: EvacuationWay) -> list[VM]:
         """Return the VMs that migrate live in this way of evacuating."""
-        return [vm for vm in vms if vm.id in plan.having(way, Outcome.LIVE)]
+        names = {leaving.vm for leaving in plan.vms if leaving.migrates(way)}
+        return [vm for vm in vms if vm.id in names]
 
     def goes(way: EvacuationWay) -> dict[str, str | None]:
         """Return each VM's new node in this way of evacuating."""

@@ -167,7 +167,7 @@ async def without_harmful_moves(backend: Backend, plan: EvacuationPlan) -> Evacu
     """Return the plan in which a VM stays if it does not fit, or if its move would stop a guest."""
     if not (plan.misfits or stopped_guests(backend.cluster, plan.by_moves)):
         return plan
-    live = plan.having(EvacuationWay.VM_BY_VM, Outcome.LIVE)
+    live = [each.vm for each in plan.vms if each.migrates(EvacuationWay.VM_BY_VM)]
     staying = {vm: "there is not enough free memory for it" for vm in plan.misfits if vm in live}
     return await _leave_behind(backend, plan, staying)
 

@@ -269,12 +269,17 @@ def _list_rows(
     """Yield the VMs that do not migrate live, each with the reason."""
     for each in plan.vms:
         outcome, target = each.fate(way), each.goes_to(way)
-        if outcome is Outcome.LIVE or (each.is_elsewhere and not is_whole):
+        if outcome is Outcome.LIVE:
             continue
+        if not is_whole and (each.is_elsewhere or each.migrates(way)):
+            continue  # Only the standby would stop it.
         source = require_vm(cluster, each.vm).node if each.is_elsewhere else plan.node
         row = Row(each.vm, _FATES[outcome], source, target, each.why or "")
         if outcome is Outcome.STAY:
             yield replace(row, fate=Fate.NO_ROOM if each.overfills else Fate.STAYS, target=None)
+        elif each.migrates(way):
+            target = None if outcome is Outcome.STOP else target
+            yield replace(row, target=target, why=f"after it has moved live, because {row.why}")
         elif is_whole:
             yield row
         else:
@@ -315,7 +320,7 @@ def _describe_method(plan: EvacuationPlan, way: EvacuationWay) -> str:
     if not plan.moves:
         is_any_live = any(each.fate(way) is Outcome.LIVE for each in plan.vms)
         return "standby will move them" if is_any_live else "none can move live"
-    several_can_share = sum(not each.alone for each in plan.vms) > 1
+    several_can_share = sum(not each.alone for each in plan.vms if each.target) > 1
     if several_can_share and plan.at_once > 1:
         return f"live moves, up to {plan.at_once} at once"
     return "live moves, one after the other"

@@ -127,7 +127,8 @@ def why_left_out(plan: EvacuationPlan, restarted: Collection[str]) -> str | None
         if fate is Outcome.STAY:
             return f"{each.vm} stays there ({each.why})"
         if fate is not Outcome.LIVE and each.vm not in restarted:
-            return f"{each.vm} cannot migrate live: {each.why}"
+            what = "would stop after its migration" if each.migrates(WAY) else "cannot migrate live"
+            return f"{each.vm} {what}: {each.why}"
     for load in plan.loads(WAY):
         if load.fits is False:
             return f"its VMs do not fit on {load.node}"

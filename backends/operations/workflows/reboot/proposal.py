@@ -110,7 +110,7 @@ def _make_headline(cluster: Cluster, plan: RollingRebootPlan) -> str:
     if plan.left_out:
         text += f", skipping {some_of(list(plan.left_out))}"
     text += _describe_order(plan, cluster.dc)
-    live = sum(len(turn.evacuation.having(WAY, Outcome.LIVE)) for turn in plan.turns)
+    live = sum(each.migrates(WAY) for turn in plan.turns for each in turn.evacuation.vms)
     return f"{text}; {2 * live} migrations"
 
 

@@ -30,7 +30,7 @@ def list_downtimes(plan: RollingRebootPlan) -> Iterator[Row]:
         yield from (_make_shutdown_row(name, turn.node) for name in turn.shut_down)
         for each in turn.evacuation.vms:
             if each.fate(WAY) is not Outcome.LIVE:
-                target = each.goes_to(WAY)
+                target = None if each.fate(WAY) is Outcome.STOP else each.goes_to(WAY)
                 restart = Row(each.vm, Fate.RESTARTS, turn.node, target, _TWICE)
                 yield restart if target else _make_shutdown_row(each.vm, turn.node)
 
