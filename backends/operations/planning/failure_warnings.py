@@ -13,8 +13,10 @@ from contextlib import suppress
 from itertools import chain, starmap
 
 from backends.analysis.moves.batches import earlier_stays
+from backends.analysis.moves.ties import list_joint_moves
 from backends.analysis.moves.verdict import make_plan
 from backends.backend import Backend
+from backends.model.cluster import Cluster
 from backends.model.commands.constraint_commands import moves
 from backends.model.commands.history_commands import clear_node_history
 from backends.model.errors import VmferryError
@@ -38,15 +40,56 @@ async def warn_of_failures(
         first = (*starmap(clear_node_history, outdated), *guards)
         return await backend.stopped_by_failures(make_plan(backend.cluster, verdict), first)
 
+    async def ask_as_sent(verdict: Verdict) -> tuple[str, ...]:
+        """Return the warnings for one verdict. If its VMs are sent one after the other, ask again
+        for each write: a VM that is held, or has arrived, survives what would end its copy."""
+        warnings = await ask(verdict)
+        writes = _list_writes(backend.cluster, safeguards, verdict)
+        if not warnings or len(writes) == 1:
+            return warnings
+        previews = await asyncio.gather(*(backend.preview(vms, [verdict.node]) for vms in writes))
+        parts = [each.get(verdict.node) for each in previews]
+        possible = [part for part in parts if part and part.kind is not VerdictKind.REFUSED]
+        if len(possible) < len(parts):
+            return warnings  # One depends on an earlier move, and cannot be simulated by itself.
+        return tuple(chain(*await asyncio.gather(*map(ask, _drop_taken_along(possible)))))
+
     async def ask_group(alike: Sequence[Verdict]) -> tuple[str, ...]:
         """Return the warnings for similar moves. If the first has none, skip the others."""
-        warnings = await ask(alike[0])
+        warnings = await ask_as_sent(alike[0])
         if not warnings:
             return ()
         return tuple(chain(warnings, *await asyncio.gather(*map(ask, alike[1:]))))
 
-    groups = await _group_alike(backend, safeguards, verdicts)
+    groups = await _group_alike(backend, safeguards, _drop_taken_along(verdicts))
     return tuple(chain.from_iterable(await asyncio.gather(*map(ask_group, groups))))
+
+
+def _list_writes(
+    cluster: Cluster, safeguards: Safeguards, verdict: Verdict
+) -> list[tuple[str, ...]]:
+    """Split the VMs of a verdict as the queue will. Companions are sent one by one, unless they can
+    only move together. The others may share a write."""
+    writes = []
+    others: list[str] = []
+    for vms in list_joint_moves(cluster, dict.fromkeys(verdict.vms, verdict.node)):
+        if safeguards.tied.isdisjoint(vms):
+            others += vms
+        else:
+            writes.append(vms)
+    return [*writes, tuple(others)] if others else writes
+
+
+def _drop_taken_along(verdicts: Sequence[Verdict]) -> list[Verdict]:
+    """Return the moves without those that are never sent, because an earlier one has already taken
+    their VMs to the target."""
+    places: dict[str, str | None] = {}
+    sent = []
+    for verdict in verdicts:
+        if any(places.get(vm) != verdict.node for vm in verdict.vms):
+            sent.append(verdict)
+            places |= {action.resource: action.target for action in verdict.actions}
+    return sent
 
 
 async def _group_alike(

@@ -17,7 +17,7 @@ from backends.journal.intents import MoveIntent
 from backends.model.audit import PlannedMoves
 from backends.model.cluster import VM, Cluster
 from backends.model.overview import Editable, Fate, PlanEdits, Row
-from backends.model.plan import Command, Plan, Verdict, VerdictKind
+from backends.model.plan import Action, Command, Plan, Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.model.text import all_of, some_of
 from backends.operations.checks.on_fail_block import protections
@@ -247,7 +247,7 @@ def _draft(blank: MoveProposal, verdicts: Sequence[Verdict], tied: Collection[st
     cluster = blank.context.backend.cluster
     targets = {vm: verdict.node for verdict in verdicts for vm in verdict.vms}
     vms = [require_vm(cluster, name) for name in targets]
-    actions = tuple(action for verdict in verdicts for action in verdict.actions)
+    verdicts, actions = _without_repeats(verdicts)
     draft = replace(
         blank,
         goal=partial(_list_misplaced, verdicts, targets),
@@ -262,6 +262,21 @@ def _draft(blank: MoveProposal, verdicts: Sequence[Verdict], tied: Collection[st
         if verdict.kind is VerdictKind.REFUSED:
             return replace(draft, refusal="; ".join(verdict.reasons))
     return _add_commands(draft, vms, targets, tied)
+
+
+def _without_repeats(verdicts: Sequence[Verdict]) -> tuple[list[Verdict], tuple[Action, ...]]:
+    """Return the verdicts and all their actions. Each move was judged by itself, but what one of
+    them takes along is no side effect if it is another of these moves."""
+    own = {a.what for each in verdicts for a in each.actions if a.resource in each.vms}
+    told = []
+    actions: list[Action] = []
+    for verdict in verdicts:
+        repeats = [a for a in verdict.actions if a.resource not in verdict.vms and a.what in own]
+        texts = tuple(f"also: {action}" for action in repeats)
+        reasons = tuple(reason for reason in verdict.reasons if not reason.startswith(texts))
+        told.append(replace(verdict, reasons=reasons))
+        actions += (action for action in verdict.actions if action not in repeats)
+    return told, tuple(actions)
 
 
 def _draft_table(blank: MoveProposal, targets: Mapping[str, str]) -> VmTable:

@@ -1,0 +1,96 @@
+"""What a plan says of a VM agrees with the rest of the plan, and with what then happens."""
+
+import pytest
+
+from backends.model.overview import Fate
+from backends.operations.planning.proposal import Context
+from backends.operations.workflows.evacuation.plan import EvacuationWay
+from backends.operations.workflows.evacuation.proposal import propose_evacuation
+from backends.operations.workflows.move.proposal import propose_moves
+from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
+from support.operations.acts import confirm, planned_move
+from support.operations.scene import boots, calm, rebooted
+from support.plans import warned_of
+from support.workflow_helpers import failure_of
+
+PAIR = ("web1", "dns1")
+"""Both run on alpha."""
+
+
+@pytest.fixture
+async def backend():
+    async with calm() as cluster:
+        yield cluster
+
+
+@pytest.mark.parametrize("vms", [PAIR, PAIR[::-1]])
+async def test_no_stop_is_announced_for_a_vm_that_moves_in_another_write(backend, journal, vms):
+    """It is held while the VM that it is ordered after is copied."""
+    guest = backend.world.guest("dns1")
+    guest.after, guest.colocated_with = ("web1",), None
+    await backend.refresh()
+    before = boots(backend)
+    proposal = await planned_move(backend, vms, "bravo", journal)
+    backend.world.fail_next_migration("web1")
+    await failure_of(confirm(proposal, lambda _: None))
+    await backend.advance(300)
+    warned = warned_of({"warnings": proposal.briefing.warnings}, "web1")
+    assert warned == rebooted(backend, before) == set()
+
+
+@pytest.mark.parametrize("vms", [PAIR, PAIR[::-1]])
+async def test_the_stop_of_a_vm_that_moves_in_the_same_write_is_announced(backend, journal, vms):
+    guest = backend.world.guest("dns1")
+    guest.after, guest.colocated_with = ("web1",), "web1"
+    await backend.refresh()
+    proposal = await planned_move(backend, vms, "bravo", journal)
+    assert warned_of({"warnings": proposal.briefing.warnings}, "web1") == {"dns1"}
+
+
+async def test_a_move_of_the_plan_is_no_side_effect_of_another(backend, journal):
+    backend.world.guest("dns1").colocated_with = "web1"
+    await backend.refresh()
+    verdicts = [(await backend.plan([vm], "bravo")).verdict for vm in PAIR]
+    assert all(each.reasons[0].startswith("also: migrate") for each in verdicts)
+    proposal = await propose_moves(Context(backend, journal), "Move", verdicts)
+    assert not proposal.briefing.effects
+    assert sorted(each.resource for each in proposal.work.actions) == sorted(PAIR)
+
+
+async def order_after_cold_vm(backend):
+    """Let dns1 migrate live, but restart whenever web1 does."""
+    backend.world.guest("web1").allow_migrate = False
+    backend.world.guest("dns1").after = ("web1",)
+    await backend.refresh()
+
+
+async def test_an_evacuation_has_the_consent_for_a_restart_after_a_live_move(backend, journal):
+    await order_after_cold_vm(backend)
+    before = boots(backend)
+    whole = await propose_evacuation(Context(backend, journal), "alpha")
+    assert {*whole.plan.interrupted(EvacuationWay.VM_BY_VM)} == {*whole.stakes.stopped} >= {*PAIR}
+
+    part = whole.fallback
+    fates = {row.vm: row.fate for row in part.table.overview.rows}
+    assert (fates["web1"], fates["dns1"]) == (Fate.STAYS, Fate.LIVE)
+    condition = next(each.text for each in part.briefing.effects if "unless" in each.text)
+    assert all(vm in condition for vm in PAIR)
+
+    await confirm(whole, lambda _: None)
+    await backend.advance(300)
+    assert rebooted(backend, before) == {*whole.stakes.stopped}
+
+
+async def test_a_rolling_reboot_asks_about_a_restart_after_a_live_move(backend):
+    await order_after_cold_vm(backend)
+    plan = await plan_rolling_reboot(backend, ["alpha"], restarted=["web1", "mail"])
+    assert plan.undecided == {"alpha": ("dns1",)}
+    assert "dns1 would stop after its migration" in plan.left_out["alpha"]
+
+
+async def test_a_single_live_move_is_not_announced_as_parallel(backend, journal):
+    for guest in backend.world.state.guests.values():
+        guest.allow_migrate, guest.colocated_with = guest.id == "web1", None
+    await backend.refresh()
+    proposal = await propose_evacuation(Context(backend, journal), "alpha")
+    assert "at once" not in proposal.briefing.effects[0].text
