@@ -455,10 +455,11 @@ class Backend(ABC):
         return make_plan(self.cluster, verdict, keep=keep)
 
     async def stopped_by_failures(
-        self, plan: Plan, first: Sequence[Command] = ()
+        self, plan: Plan, first: Sequence[Command] = (), racing: Collection[str] = ()
     ) -> tuple[str, ...]:
         """Warnings that name the other guests that Pacemaker would stop if a migration of this plan
-        failed. `first`: commands that are sent before those of the plan.
+        failed. `first`: commands that are sent before those of the plan. `racing`: see
+        `also_stopped`.
 
         On a large cluster the scheduler needs too long for that; then the warning says so.
         """
@@ -469,10 +470,12 @@ class Backend(ABC):
         try:
             async with asyncio.timeout(limit_s := self.limit_s(FAILURES_S)):
                 responses = await self.simulate_failures(sent, failures)
-                told = tuple(also_stopped(self.cluster, plan.verdict, responses))
+                told = tuple(also_stopped(self.cluster, plan.verdict, responses, (), racing))
                 if told:
                     anyway = await self.simulate(())
-                    told = tuple(also_stopped(self.cluster, plan.verdict, responses, anyway))
+                    told = tuple(
+                        also_stopped(self.cluster, plan.verdict, responses, anyway, racing)
+                    )
         except TimeoutError:
             return (f"{_NOT_KNOWN}: the scheduler did not respond within {limit_s:g} s",)
         except VmferryError as error:

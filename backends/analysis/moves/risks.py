@@ -202,10 +202,12 @@ def also_stopped(
     verdict: Verdict,
     responses: Mapping[FailedOperation, Sequence[Action]],
     anyway: Iterable[Action] = (),
+    racing: Collection[str] = (),
 ) -> Iterator[str]:
     """Names the guests that would be stopped besides the one whose migration fails, except those of
     a node that is fenced for it: `risks` names them. `anyway`: what the cluster would do even
-    without the move."""
+    without the move. `racing`: VMs that are copied at the same time. Whether the failure of one
+    stops another depends on timing, and has a warning of its own."""
     known = {action.what for action in anyway}
     found: dict[tuple[bool, tuple[str, ...]], dict[str, None]] = defaultdict(dict)
     for failed, actions in responses.items():
@@ -213,6 +215,8 @@ def also_stopped(
         fenced = any((a.kind, a.resource) == (ActionKind.FENCE, failed.node) for a in new)
         named = {vm.id for vm in cluster.vms if fenced and vm.node == failed.node}
         stopped = {*stopped_guests(cluster, new)} - {failed.vm, *verdict.reboots, *named}
+        if failed.vm in racing and failed.task == "migrate_to":
+            stopped -= {*racing}
         if stopped:
             found[failed.task == "stop", tuple(sorted(stopped))][failed.vm] = None
     for (arrived, others), vms in found.items():

@@ -19,6 +19,7 @@ from backends.aio.threads import run_in_thread
 from backends.backend import Backend
 from backends.model.commands import constraint_commands
 from backends.model.plan import Command
+from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.pacemaker.cib.dependencies import read_ties
 from backends.pacemaker.cib.shared import read_shared
@@ -37,6 +38,12 @@ class Companions(Struct, frozen=True):
     """Pairs of VMs: if the first is blocked, the second stops. A migrating VM cannot be held."""
     take_turns: bool = False
     """Whether their migrations are serialized."""
+
+    @property
+    def racing(self) -> tuple[str, ...]:
+        """The VMs that are copied at the same time. If one fails, another restarts unless its guard
+        comes in time."""
+        return self.parallel if self.take_turns else self.vms
 
 
 async def find_companions(
@@ -134,10 +141,22 @@ def list_turns(companions: Iterable[Companions], migrating: Collection[str]) -> 
             yield constraint_commands.take_turns(waits_for)
 
 
+def limit_to_stages(companions: Companions, stages: Sequence[Collection[str]]) -> Companions:
+    """Return the group without the risks between VMs that never migrate in the same stage of an
+    operation, such as the evacuation of one node."""
+
+    def meet(one: str, other: str) -> bool:
+        return one != other and any(one in stage and other in stage for stage in stages)
+
+    at_once = companions.parallel
+    parallel = tuple(vm for vm in at_once if any(meet(vm, other) for other in at_once))
+    losses = tuple(pair for pair in companions.losses if meet(*pair))
+    return replace(companions, parallel=parallel, losses=losses)
+
+
 def describe_risks(companions: Companions) -> Iterator[str]:
     """Yield the warnings of what one failed migration may do to the other VMs of this group."""
-    parallel = companions.parallel if companions.take_turns else companions.vms
-    if parallel:
+    if parallel := companions.racing:
         yield (
             f"{all_of(parallel)} migrate at the same time: if one migration fails, Pacemaker may "
             "restart another guest before vmferry can put it into maintenance mode"

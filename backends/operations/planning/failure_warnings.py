@@ -38,7 +38,9 @@ async def warn_of_failures(
         stays = earlier_stays(backend.cluster, verdict.actions)
         outdated = dict.fromkeys((*stays, *safeguards.list_probes(verdict.actions)))
         first = (*starmap(clear_node_history, outdated), *guards)
-        return await backend.stopped_by_failures(make_plan(backend.cluster, verdict), first)
+        groups = (each for each in safeguards.companions if verdict.vms[0] in each.vms)
+        racing = [vm for each in groups for vm in each.racing]
+        return await backend.stopped_by_failures(make_plan(backend.cluster, verdict), first, racing)
 
     async def ask_as_sent(verdict: Verdict) -> tuple[str, ...]:
         """Return the warnings for one verdict. If its VMs are sent one after the other, ask again

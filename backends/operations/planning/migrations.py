@@ -22,6 +22,7 @@ from backends.operations.checks.safeguards import (
     derive_safeguards,
     forecast_migrations,
 )
+from backends.operations.checks.turns import limit_to_stages
 from backends.operations.planning.commands import list_writes
 from backends.operations.planning.failure_warnings import warn_of_failures
 from backends.operations.planning.outlook import Outlook, describe_safeguards
@@ -52,7 +53,8 @@ async def add_safeguards(draft: Proposal[P], reading: Awaitable[object]) -> Prop
         await reading  # It finds out which VMs are on DRBD.
     pacing = await find_pacing(backend, safeguards, limit)
     pacing = pacing.without(_list_entangled(draft))
-    outlook = describe_safeguards(backend.cluster, safeguards, context.policy, limit, pacing.sizes)
+    shown = _limit_to_turns(safeguards, work)
+    outlook = describe_safeguards(backend.cluster, shown, context.policy, limit, pacing.sizes)
     terms = replace(terms, risks=list_known_risks(safeguards))
 
     try:
@@ -73,6 +75,16 @@ async def add_safeguards(draft: Proposal[P], reading: Awaitable[object]) -> Prop
         migrations=replace(draft.migrations, terms=terms, safeguards=safeguards, outlook=outlook),
     )
     return _add_outlook_to_briefing(draft).with_warnings(*storage, *failures)
+
+
+def _limit_to_turns(safeguards: Safeguards, work: Work) -> Safeguards:
+    """Return the safeguards without the risks between VMs that move for different nodes of a
+    rolling reboot. Each is held while the other is copied."""
+    if not work.turns:
+        return safeguards
+    stages = [{action.resource for action in actions} for _, actions in work.turns]
+    companions = tuple(limit_to_stages(each, stages) for each in safeguards.companions)
+    return replace(safeguards, companions=companions)
 
 
 def _add_outlook_to_briefing(draft: Proposal[P]) -> Proposal[P]:

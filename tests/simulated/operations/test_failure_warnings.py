@@ -24,7 +24,7 @@ async def test_a_vm_stands_for_another_only_if_nothing_sets_them_apart(differenc
         async def predict_independent(self, vms, nodes):
             return {} if difference == "tied" else {vm: {} for vm in vms}
 
-        async def stopped_by_failures(self, plan, first=()):
+        async def stopped_by_failures(self, plan, first=(), racing=()):
             asked.extend(plan.vms)
             return plan.vms if difference == "harm" else ()
 
@@ -48,7 +48,7 @@ async def test_failures_are_simulated_without_the_history_that_the_move_deletes(
     deleted = []
 
     class Recording(SimulatedBackend):
-        async def stopped_by_failures(self, plan, first=()):
+        async def stopped_by_failures(self, plan, first=(), racing=()):
             deleted.extend(probed_by(first))
             return ()
 

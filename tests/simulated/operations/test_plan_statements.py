@@ -2,12 +2,15 @@
 
 import pytest
 
+from backends.analysis.moves.risks import also_stopped
 from backends.model.overview import Fate
+from backends.model.plan import Action, ActionKind, FailedOperation, Verdict, VerdictKind
 from backends.operations.planning.proposal import Context
 from backends.operations.workflows.evacuation.plan import EvacuationWay
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from backends.operations.workflows.move.proposal import propose_moves
 from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
+from backends.operations.workflows.reboot.proposal import propose_reboot
 from support.operations.acts import confirm, planned_move
 from support.operations.scene import boots, calm, rebooted
 from support.plans import warned_of
@@ -45,6 +48,25 @@ async def test_the_stop_of_a_vm_that_moves_in_the_same_write_is_announced(backen
     await backend.refresh()
     proposal = await planned_move(backend, vms, "bravo", journal)
     assert warned_of({"warnings": proposal.briefing.warnings}, "web1") == {"dns1"}
+
+
+async def test_vms_that_move_for_different_nodes_do_not_endanger_each_other(backend, journal):
+    guest = backend.world.guest("web2")  # It runs on bravo.
+    guest.after, guest.apart_from = ("web1",), "web1"
+    backend.world.guest("web1").preferences = {"bravo": -1_000_000}  # It would displace web2.
+    await backend.refresh()
+    plan = await plan_rolling_reboot(backend, ["alpha", "bravo"], restarted=["mail", "legacy-erp"])
+    proposal = await propose_reboot(Context(backend, journal), plan)
+    assert {"web1", "web2"} <= proposal.migrations.safeguards.tied
+    assert not warned_of({"warnings": proposal.briefing.warnings}, "web1")
+
+
+async def test_a_stop_that_depends_on_timing_is_not_announced_as_certain(backend):
+    verdict = Verdict(PAIR, "bravo", VerdictKind.LIVE)
+    restarts = [Action(ActionKind.RESTART, vm, "alpha", "alpha") for vm in ("dns1", "ldap")]
+    responses = {FailedOperation("web1", "migrate_to", "alpha"): restarts}
+    warnings = also_stopped(backend.cluster, verdict, responses, racing=PAIR)
+    assert warned_of({"warnings": warnings}, "web1") == {"ldap"}
 
 
 async def test_a_move_of_the_plan_is_no_side_effect_of_another(backend, journal):

@@ -10,6 +10,7 @@ from backends.aio.race import cancel
 from backends.analysis.health.leftovers import advise_on_record, describe_record
 from backends.analysis.health.text import step_text
 from backends.analysis.moves.batches import needs_own_batch
+from backends.analysis.moves.ties import list_joint_moves
 from backends.analysis.overview import describe_shortages
 from backends.journal.intents import EvacuationIntent
 from backends.model.audit import PlannedMoves, Shutdown
@@ -323,6 +324,9 @@ def _describe_method(plan: EvacuationPlan, way: EvacuationWay) -> str:
     several_can_share = sum(not each.alone for each in plan.vms if each.target) > 1
     if several_can_share and plan.at_once > 1:
         return f"live moves, up to {plan.at_once} at once"
+    joint = list_joint_moves(plan.cluster, {move.vm: move.node for move in plan.moves})
+    if any(len(vms) > 2 for vms in joint):
+        return "live moves"  # In a chain of colocations, some migrate at the same time.
     return "live moves, one after the other"
 
 
