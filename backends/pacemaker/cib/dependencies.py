@@ -42,6 +42,8 @@ class Dependencies(Struct, frozen=True):
     orders: Graph = field(default_factory=dict)
     colocations: Graph = field(default_factory=dict)
     mandatory_orders: Graph = field(default_factory=dict)
+    own_orders: Graph = field(default_factory=dict)
+    """The orders that name the later primitive, its template or its tag, not its group or clone."""
 
     def restarted_with(self, primitive: str) -> dict[str, bool]:
         """What cannot stop without stopping it first."""
@@ -74,14 +76,32 @@ def read_dependencies(root: etree._Element, members: Mapping[str, tuple[str, ...
         if (score_of(rule.get("score")) or 0) >= INFINITY
         for pair in colocation_pairs(rule)
     ]
+    own = [*_list_own_orders(root, orders + optional)]
     for group in root.iterfind("configuration/resources//group"):
         chain = [Reference(each.get("id", "")) for each in group.iterfind("primitive")]
         for option, pairs in (("ordered", orders), ("collocated", colocations)):
             if _has_option(group, option):
                 pairs += zip(chain[1:], chain, strict=False)
     return Dependencies(
-        _graph(orders + optional, members), _graph(colocations, members), _graph(orders, members)
+        orders=_graph(orders + optional, members),
+        colocations=_graph(colocations, members),
+        mandatory_orders=_graph(orders, members),
+        own_orders=_graph(own, members),
     )
+
+
+def _list_own_orders(root: etree._Element, orders: Iterable[Pair]) -> Iterator[Pair]:
+    """Yield the orders whose later resource is no group or clone. A tag stands for its entries."""
+    resources = root.iterfind("configuration/resources")
+    collectives = {each.get("id") for part in resources for each in part.iter("group", *_CLONES)}
+    tags = {
+        tag.get("id"): [each.get("id", "") for each in tag.iterfind("obj_ref")]
+        for tag in root.iterfind("configuration/tags/tag")
+    }
+    for then, first in orders:
+        for name in tags.get(then.id, [then.id]):
+            if name not in collectives:
+                yield Reference(name, then.state), first
 
 
 def read_ties(

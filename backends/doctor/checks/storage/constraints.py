@@ -73,6 +73,19 @@ def _of_need(
             code=Code.ORDER,
             impact=UNCLEAN_STOP,
         )
+    elif _may_arrive_early(configuration, dependent, provider):
+        through = f"its group {dependent.group}" if dependent.group else "another resource"
+        yield Finding(
+            Topic.STORAGE,
+            "order",
+            State.WARNING,
+            f"{needs}, but is ordered after it only through {through}",
+            "such an order does not delay a migration. When a node comes back, Pacemaker may "
+            "migrate the VM there before its storage is ready, and the migration fails",
+            fixes=Fix.of(order(dependent, provider)),
+            code=Code.ORDER,
+            impact=UNPROTECTED,
+        )
     if not _is_colocated(configuration, dependent, provider):
         role = "its promoted instance" if provider.promotable else "it"
         yield Finding(
@@ -89,6 +102,40 @@ def _of_need(
 
 def _includes(dependencies: Mapping[str, bool], provider: Resource) -> bool:
     return provider.id in dependencies and (dependencies[provider.id] or not provider.promotable)
+
+
+def _may_arrive_early(configuration: CibResources, vm: Resource, provider: Resource) -> bool:
+    """Return whether Pacemaker may migrate a VM to a node where its storage is still starting."""
+    if not vm.is_vm or vm.clone or vm.allow_migrate is False:
+        return False
+    if not provider.clone:
+        return False  # It moves with the VM, which is then stopped and started in order.
+    graphs, resources = configuration.dependencies, configuration.resources
+    earlier = graphs.restarted_with(vm.id).keys() & graphs.colocated_with(vm.id).keys()
+    if any(not (resources[name].is_vm or resources[name].clone) for name in earlier):
+        return False  # The same goes for a VM behind its address, for example.
+    return not _includes(_find_awaited(configuration, vm), provider)
+
+
+def _find_awaited(configuration: CibResources, vm: Resource) -> dict[str, bool]:
+    """Return what a VM's migration waits for, each with whether it waits for its promotion.
+
+    It waits for the clones that its own orders name, with all that starts before them. It also
+    waits for an earlier VM that migrates with it, and so for that one's clones.
+    """
+    graphs = configuration.dependencies
+    migrating = [vm.id]
+    for name in graphs.ordered_after(vm.id):
+        if name in graphs.colocated_with(vm.id) or vm.id in graphs.colocated_with(name):
+            migrating.append(name)
+    awaited: dict[str, bool] = {}
+    for name in migrating:
+        for first, promoted in graphs.own_orders.get(name, {}).items():
+            if not configuration.resources[first].clone:
+                continue
+            for each, is_promoted in (*graphs.ordered_after(first).items(), (first, promoted)):
+                awaited[each] = is_promoted or awaited.get(each, False)
+    return awaited
 
 
 def _is_colocated(configuration: CibResources, dependent: Resource, provider: Resource) -> bool:

@@ -22,7 +22,10 @@ def _anchor(provider: Resource) -> str:
 
 
 def order(dependent: Resource, provider: Resource) -> Command:
-    then, first = dependent.outer_id, _anchor(provider)
+    """Return the command that starts a resource after its provider. It names a VM itself, since
+    an order for its group does not delay a migration."""
+    then = _anchor(dependent) if dependent.is_vm else dependent.outer_id
+    first = _anchor(provider)
     attributes = {"id": f"{then}-after-{first}", "first": first, "then": then}
     if provider.promotable:
         attributes |= {"first-action": "promote", "then-action": "start"}

@@ -7,7 +7,7 @@ import pytest
 from backends.doctor.checks.storage import drbd, suite
 from backends.doctor.checks.storage.disks import PLACES
 from backends.doctor.resources import parse_configuration
-from backends.model.findings import State
+from backends.model.findings import Code, State
 from backends.model.replace import replace
 from backends.pacemaker.cib.parser import parse_cib
 from support.storage.cases import answer, bad, context, disk, place, places
@@ -109,6 +109,32 @@ def test_a_missing_constraint_is_named_and_its_fix_adds_it(old, new, seen):
     assert [each.seen for each in findings] == [seen]
     *_, command = advice(findings)
     assert problems(cib(constraints + shlex.split(command)[-1])) == []
+
+
+def missing_orders(constraints):
+    """Of a VM that is in a group with its address, on a cloned file system."""
+    meta = pairs("meta_attributes", "web", **{"allow-migrate": "true"})
+    web = primitive("web", "heartbeat:VirtualDomain", meta, config="/etc/web.xml")
+    group = f'<group id="g">{web}{primitive("ip", "heartbeat:IPaddr2")}</group>'
+    constraints += order("ms", "all", 'first-action="promote"') + colocation("g", "all")
+    constraints += colocation("all", "ms", WITH_PRIMARY)
+    findings = problems(cib(constraints, f'<clone id="all">{MOUNT}</clone>{group}'))
+    return [each for each in findings if each.code is Code.ORDER]
+
+
+@pytest.mark.parametrize(
+    ("constraints", "seen"),
+    [
+        (order("all", "g"), "web needs fs, but is ordered after it only through its group g"),
+        ("", "web needs fs, but is not ordered after it"),
+    ],
+)
+def test_a_grouped_vm_is_advised_an_order_of_its_own(constraints, seen):
+    [finding] = missing_orders(constraints)
+    assert (finding.vm, finding.seen) == ("web", seen)
+    added = shlex.split(finding.fixes[0].lines[0])[-1]
+    assert 'then="web"' in added
+    assert not missing_orders(constraints + added)
 
 
 def test_under_xfs_the_only_advice_is_not_to_migrate():
