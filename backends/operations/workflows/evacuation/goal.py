@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 
 from backends.aio.threads import run_in_thread
 from backends.analysis.constraints import find_ban
@@ -11,7 +11,7 @@ from backends.analysis.moves.footprint import on_arrival
 from backends.analysis.moves.placement import Demand, Placement, place
 from backends.analysis.moves.ties import group_vms
 from backends.analysis.moves.verdict import refusal
-from backends.doctor.advice import adjust_verdict, failures
+from backends.doctor.advice import adjust_verdict, failures, why_data_is_lost
 from backends.model.cluster import Cluster
 from backends.model.findings import Report
 from backends.model.overview import PlanEdits
@@ -29,6 +29,8 @@ from backends.operations.workflows.move.planner import (
 
 _BY_STANDBY, _LIVE, _CHOSEN = range(3)
 """Priorities. The operator's choice gets its room first."""
+_MOST_TRIALS = 60
+"""After this many simulations, a search for other targets begins no further round."""
 
 
 class EmptyNode(Goal):
@@ -102,6 +104,27 @@ class EmptyNode(Goal):
                 return shortage
         return None
 
+    def divert(
+        self, targets: Targets, objection: Callable[[Sequence[Action]], str | None]
+    ) -> OtherTargets:
+        """Return the goal of replacing those of these targets that cause an objection. Of two moves
+        that conflict, the earlier one keeps its target."""
+        roomy = self._list_roomy_nodes()
+        hosts = [node.name for node in self._cluster.nodes]
+        by_vm = {each.vms[0].id: each for each in self._demands}
+        demands = []
+        for name, target in targets.items():
+            demand = by_vm.get(name)
+            if demand is None:
+                continue  # It moves with another VM.
+            nodes = {target}
+            if demand.priority != _CHOSEN and name not in self.misfits:
+                # A node whose free memory is not known replaces only one of the same kind.
+                nodes.update(roomy if target in roomy else hosts)
+            demand = replace(demand, nodes=tuple(sorted(nodes)), preferred=target)
+            demands.append(_restrict_nodes(demand, lambda vm, node: not self._refuse(vm, node)))
+        return OtherTargets(self._place_demands, demands, self.misfits, self._report, objection)
+
     def explain_refused_edits(self, targets: Targets) -> dict[str, str]:
         """Say why VMs do not go where the operator has sent them."""
         return {
@@ -125,14 +148,16 @@ class EmptyNode(Goal):
             return Verdict((vm,), node, VerdictKind.REFUSED, (f"{ban.id} bans it from {node}",))
         return refusal(self._cluster, (vm,), node)
 
+    def _list_roomy_nodes(self) -> list[str]:
+        """Return the nodes that are known to have free memory."""
+        nodes = self._cluster.nodes
+        return [n.name for n in nodes if free_memory_bytes(n) or n.free_huge_pages_bytes]
+
     async def _preview(self, vms: Sequence[str]) -> dict[str, dict[str, Verdict]]:
         """Simulate each VM's move to the operator's targets and to the nodes with free memory, and
         return the verdicts by VM and node. Moves back are ignored, since the node will be in
         standby."""
-        roomy = (
-            n.name for n in self._cluster.nodes if free_memory_bytes(n) or n.free_huge_pages_bytes
-        )
-        nodes = [*dict.fromkeys((*roomy, *self._edits.targets.values()))]
+        nodes = [*dict.fromkeys((*self._list_roomy_nodes(), *self._edits.targets.values()))]
         found = await self._planner.preview_on(vms, nodes)
 
         def adjust(verdict: Verdict) -> Verdict:
@@ -197,6 +222,52 @@ class EmptyNode(Goal):
             arriving = on_arrival(vm, is_live=action.kind is ActionKind.MIGRATE)
             demands.append(Demand((arriving,), (action.target,), action.target, _BY_STANDBY))
         return await run_in_thread(place, self._cluster, demands, self._report.huge_pages)
+
+
+class OtherTargets(Goal):
+    """Sends VMs to other nodes with room if their moves cause an objection. A VM for which there is
+    no such node gets no move.
+
+    `misfits`: the VMs that overfill their targets anyway.
+    """
+
+    def __init__(
+        self,
+        place_demands: Callable[[Sequence[Demand]], Awaitable[Placement]],
+        demands: Sequence[Demand],
+        misfits: frozenset[str],
+        report: Report,
+        objection: Callable[[Sequence[Action]], str | None],
+    ) -> None:
+        self._place_demands = place_demands
+        self._demands = demands
+        self._misfits = misfits
+        self._report = report
+        self._objection = objection
+        self._trials = 0
+        self._accepted: Targets = {}
+
+    async def place(self, is_allowed: IsAllowed) -> Targets:
+        """Choose an allowed target for each VM that fits on one."""
+        if self._trials > _MOST_TRIALS:
+            return self._accepted
+        demands = [_restrict_nodes(each, is_allowed) for each in self._demands]
+        placement = await self._place_demands(demands)
+        tolerated = {vm: node for vm, node in placement.misfits.items() if vm in self._misfits}
+        nodes = {**placement.targets, **tolerated}
+        movable = (vm.id for each in demands if each.nodes for vm in each.vms)
+        return {vm: node for vm in movable if (node := nodes.get(vm))}
+
+    def why_not_together(self, targets: Targets, actions: Sequence[Action]) -> str | None:
+        """Return the caller's objection, or the doctor's to one of the migrations."""
+        self._trials += 1
+        for action in actions:
+            if failures(self._report, action) or why_data_is_lost(self._report, action):
+                return f"the doctor objects to moving {action.resource} to {action.target}"
+        why = self._objection(actions)
+        if why is None and targets.items() <= list_arrivals(actions).items():
+            self._accepted = targets
+        return why
 
 
 def _only_migrates(verdict: Verdict) -> bool:

@@ -46,7 +46,7 @@ async def plan_pins(
     names = drifting | {vm.id for vm in cluster.vms if vm.stickiness == 0 and vm.node != node}
     forced: set[str] = set()
     while True:
-        vms = _list_movable(cluster, names - forced)
+        vms = list_movable(cluster, names - forced)
         pins = {vm.id: vm.nodes[0] for vm in vms}
         if not pins:
             return {}, moves.actions
@@ -70,7 +70,7 @@ def list_displaced(cluster: Cluster, node: str, actions: Sequence[Action]) -> se
     return others & {each.resource for each in actions}
 
 
-def _list_movable(cluster: Cluster, names: Iterable[str]) -> list[VM]:
+def list_movable(cluster: Cluster, names: Iterable[str]) -> list[VM]:
     """Return those of these VMs that are managed, run on one node, and have no `cli-prefer`
     constraint yet."""
     vms = list_pinnable(cluster, sorted(names))
@@ -88,7 +88,7 @@ async def set_pins(run: Run, node: str, pins: Pins) -> None:
     def list_due(cluster: Cluster) -> dict[str, str]:
         """Return the node of each VM to keep in place, if it still runs where the plan saw it."""
         # A colleague may have moved a VM since the plan. Its pin would move it back.
-        return {vm.id: pins[vm.id] for vm in _list_movable(cluster, pins) if vm.node == pins[vm.id]}
+        return {vm.id: pins[vm.id] for vm in list_movable(cluster, pins) if vm.node == pins[vm.id]}
 
     def list_edits(cluster: Cluster) -> list[Command]:
         """Return the edit that adds the location constraints which keep VMs in place."""

@@ -94,6 +94,16 @@ class EvacuatedVM(Struct, frozen=True):
     """Whether its guest is stopped although it has moved live, as when it is ordered after a VM
     that the standby restarts."""
 
+    @property
+    def awaits_standby(self) -> bool:
+        """Whether it has no move of its own, but the standby migrates it live."""
+        return self.target is None and self.by_standby is Outcome.LIVE
+
+    @property
+    def why_left_behind(self) -> str:
+        """Why it stays if the node is not put into standby."""
+        return self.why or "it can only leave with the standby"
+
     def fate(self, way: EvacuationWay) -> Outcome:
         """Return what happens to the VM in this way of evacuating."""
         moved = way is EvacuationWay.VM_BY_VM and self.target is not None

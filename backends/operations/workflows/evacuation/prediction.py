@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Mapping, Sequence
+from functools import partial
 from types import MappingProxyType
 
 from backends.analysis.constraints import plan_clearing
@@ -20,6 +21,13 @@ from backends.model.text import all_of
 from backends.operations.checks.on_fail_block import protections, with_on_fail_block
 from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.states import require_vm
+from backends.operations.workflows.evacuation.detours import (
+    choose_trial_pins,
+    is_gentler,
+    list_pushed_aside,
+    why_displacing,
+    why_refilling,
+)
 from backends.operations.workflows.evacuation.expected_failures import (
     adjust_evacuation,
 )
@@ -76,24 +84,52 @@ async def plan_evacuation(
     report = report or doctor.Report(())
     planner = MovePlanner(backend)
     goal = EmptyNode(planner, cluster, node, standby, report, edits)
-    if way is EvacuationWay.STANDBY:
-        accepted = AcceptedMoves({}, (), {})
-    else:
-        accepted = await planner.plan(goal, trusted=await goal.find_candidates(wished))
+    targets: Targets = {}
+    if way is EvacuationWay.VM_BY_VM:
+        targets = (await planner.plan(goal, trusted=await goal.find_candidates(wished))).targets
 
-    plan = await _plan_around_moves(backend, cluster, node, accepted, standby)
+    async def plan_for(targets: Targets) -> EvacuationPlan:
+        """Build the plan in which these VMs are moved to these nodes."""
+        moves = AcceptedMoves(targets, await planner.predict(targets), {})
+        plan = await _plan_around_moves(backend, cluster, node, moves, standby)
+        return with_misfits(adjust_evacuation(cluster, plan, report, time.time()), goal.misfits)
+
+    plan = await plan_for(targets)
+    staying = goal.explain_refused_edits(targets)
+    if list_pushed_aside(plan):
+        gentler = await plan_for(await _find_gentler_targets(backend, goal, plan, targets))
+        obeys = goal.explain_refused_edits({m.vm: m.node for m in gentler.moves}) == staying
+        if obeys and is_gentler(gentler, plan):
+            plan = gentler
     if protect:
         vms = [require_vm(before, leaving.vm) for leaving in plan.vms]
         plan = replace(plan, protections=protections(vms))
-    plan = with_misfits(adjust_evacuation(cluster, plan, report, time.time()), goal.misfits)
 
-    staying = goal.explain_refused_edits(accepted.targets)
     for vm in list_vms_on(cluster, node):
         if vm.id in edits.left_out:
             staying[vm.id] = "you left it out"
     if staying:
         return with_risks(cluster, await _leave_behind(backend, plan, staying))
     return plan
+
+
+async def _find_gentler_targets(
+    backend: Backend, goal: EmptyNode, plan: EvacuationPlan, targets: Targets
+) -> Targets:
+    """Replace the plan's `targets` by nodes where the VMs displace no other. A VM without such a
+    node goes where it at least sends none to the emptied node. Failing that it gets no move, since
+    the standby moves both VMs at once, and sends neither there."""
+
+    def make_planner(pins: Pins) -> MovePlanner:
+        return MovePlanner(backend, [constraint_commands.pin(pins)] if pins else [])
+
+    pins = choose_trial_pins(plan)
+    sparing = await make_planner(pins).plan(goal.divert(targets, partial(why_displacing, plan)))
+    rest = {vm: node for vm, node in targets.items() if vm not in sparing.targets}
+    if not rest:
+        return sparing.targets
+    next_best = goal.divert({**sparing.targets, **rest}, partial(why_refilling, plan))
+    return (await make_planner({**pins, **plan.pins}).plan(next_best)).targets
 
 
 async def _plan_around_moves(

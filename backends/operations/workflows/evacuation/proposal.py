@@ -270,6 +270,8 @@ def _list_rows(
     """Yield the VMs that do not migrate live, each with the reason."""
     for each in plan.vms:
         outcome, target = each.fate(way), each.goes_to(way)
+        if each.awaits_standby and way is EvacuationWay.VM_BY_VM and not is_whole:
+            yield Row(each.vm, Fate.STAYS, plan.node, why=each.why_left_behind)
         if outcome is Outcome.LIVE:
             continue
         if not is_whole and (each.is_elsewhere or each.migrates(way)):

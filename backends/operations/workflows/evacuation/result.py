@@ -201,7 +201,7 @@ def list_still_on_node(
 
 def describe_remaining(node: str, staying: Sequence[EvacuatedVM]) -> str:
     """Say which VMs stay on the node, and why."""
-    return ". ".join(f"{each.vm} stays on {node}: {each.why}" for each in staying)
+    return ". ".join(f"{each.vm} stays on {node}: {each.why_left_behind}" for each in staying)
 
 
 def describe_stopped_queue(cluster: Cluster, node: str) -> str:

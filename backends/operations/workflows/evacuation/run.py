@@ -134,7 +134,7 @@ class Evacuation:
             return list(plan.forbidding_standby(way))
         spared = [each for each in plan.vms if each.vm in unconfirmed]
         unmoved = [each for each in plan.vms if each.fate(way) is Outcome.STAY]
-        return spared + unmoved
+        return spared + unmoved + [each for each in plan.vms if each.awaits_standby]
 
     async def _carry_out(self, run: Run, intent: EvacuationIntent) -> None:
         """Move the VMs, then put the node into standby unless some have to stay, and report."""
