@@ -18,6 +18,7 @@ from backends.model.cluster import VM, Cluster, Phase, VMState
 from backends.model.commands import constraint_commands, resource_commands
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.migration import MigrationPolicy
+from backends.model.overview import PlanEdits
 from backends.model.plan import Command
 from backends.model.replace import replace
 from backends.model.resources import Resource
@@ -323,7 +324,8 @@ async def test_a_domain_that_pacemaker_does_not_know_keeps_a_node_from_being_emp
 
 async def test_an_evacuation_names_the_vm_that_its_moves_displace(journal):
     async with living(small(nodes=2, vms=6)) as backend:
-        proposal = await propose_evacuation(Context(backend, journal), "alpha")
+        context = Context(backend, journal, edits=PlanEdits(targets={"db-primary": "bravo"}))
+        proposal = await propose_evacuation(context, "alpha")
         dialog, before = proposal_dialog(proposal, print), boots(backend)
         assert "3 VMs on alpha" in text(dialog)
         assert "migrate db-replica from bravo to alpha" in text(dialog)

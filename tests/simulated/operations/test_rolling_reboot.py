@@ -140,14 +140,23 @@ async def test_a_vm_that_cannot_migrate_live_is_decided_about_beforehand(
     assert found(backend, "mail").own_target_role is None and left_behind(backend) == []
 
 
-async def test_vms_that_make_room_return_as_well(
-    backend: SimulatedBackend, journal: Journal
+@pytest.mark.parametrize(
+    ("scores", "way"),
+    [({"alpha": 10}, ["alpha"]), ({"bravo": -1_000_000}, ["alpha", "bravo", "alpha"])],
+    ids=["another target", "no other target"],
+)
+async def test_a_vm_makes_room_only_if_it_has_to_and_returns_as_well(
+    backend: SimulatedBackend, journal: Journal, scores: dict[str, int], way: list[str]
 ) -> None:
-    """`db-replica` leaves alpha when `db-primary` comes."""
+    """`db-replica` has to leave alpha if `db-primary` comes."""
     backend.world.guest("db-replica").apart_from = "db-primary"
-    homes = places(backend)
+    backend.world.guest("db-primary").preferences = scores
+    homes, seen = places(backend), []
     plan = await plan_rolling_reboot(backend, ["charlie"])
-    await carry_out(rolling_reboot, backend, plan, journal)
+    await rolling_reboot(
+        backend, plan, journal, lambda _: seen.append(places(backend)["db-replica"])
+    )
+    assert [node for node, _ in groupby(seen)] == way
     assert places(backend) == homes and left_behind(backend) == []
 
 
