@@ -234,6 +234,7 @@ def test_the_plan_of_a_rolling_reboot_is_short(vmferry: Vmferry) -> None:
 def test_a_peak_that_overfills_is_refused_without_allow_overfill(vmferry: Vmferry) -> None:
     backend = SimulatedBackend(3, 6, 1, 100.0, "calm")
     crowd_bravo(backend)
+    backend.world.guest("db-primary").preferences = {"bravo": -1_000_000}
     ended = vmferry("rolling-reboot", "charlie", "--yes", on=backend)
     assert (ended.code, written(backend)) == (4, []), ended.err
     assert "while charlie is empty" in ended.err and "--allow-overfill" in ended.err

@@ -187,6 +187,7 @@ async def test_checkboxes_leave_overfilling_peaks_and_stops_on_the_first_screen(
 async def test_a_peak_that_overfills_needs_its_own_word(journal):
     cluster = SimulatedBackend(3, 6, 1, speed=0, scenario="calm")
     crowd_bravo(cluster)
+    cluster.world.guest("db-primary").preferences = {"bravo": -1_000_000}
     async with living(cluster) as backend, at_the_app(backend, journal, SMALL) as operator:
         operator.controller.actions["rolling_reboot"].begin(operator.board.selection, ["charlie"])
         await until_planned(operator, "Type OVERFILL")

@@ -21,7 +21,7 @@ def list_pushed_aside(plan: EvacuationPlan) -> set[str]:
     """Return the VMs of other nodes that have to give way to the plan's moves."""
     cluster, node = plan.cluster, plan.node
     pushed = list_displaced(cluster, node, plan.by_moves)
-    # Pacemaker spreads the VMs without stickiness anew in the end, whatever the targets were.
+    # Pacemaker spreads the VMs without stickiness anew in the end, which no trial would show.
     pinned = {vm.id for vm in cluster.vms if vm.stickiness != 0} & plan.pins.keys()
     if {move.vm for move in plan.moves} & {each.resource for each in plan.by_clearing}:
         return pushed | pinned  # A moved VM gives way instead, and so migrates twice.
