@@ -20,7 +20,13 @@ from backends.aio.race import cancel
 from backends.analysis.hosts import find_slow_nodes
 from backends.analysis.moves.batches import lifts_ban
 from backends.analysis.moves.risks import also_stopped, possible_failures
-from backends.analysis.moves.verdict import assess_move, make_plan, refusal
+from backends.analysis.moves.verdict import (
+    advise_on_joint_move,
+    assess_move,
+    find_joint_move,
+    make_plan,
+    refusal,
+)
 from backends.command_log import CommandLog
 from backends.model.access import Access
 from backends.model.cluster import (
@@ -409,7 +415,8 @@ class Backend(ABC):
             if keep:
                 predictions = {name: replace(p, cleared=None) for name, p in predictions.items()}
             anyway = await self.simulate(()) if _concern_others(vms, predictions) else ()
-            verdicts |= _assessed(cluster, vms, predictions, anyway)
+            assessed = _assessed(cluster, vms, predictions, anyway)
+            verdicts |= await self._advise_on_ties(cluster, assessed)
         return {name: verdicts[name] for name in names if name in verdicts}
 
     async def preview_each(
@@ -425,7 +432,23 @@ class Backend(ABC):
                 async for predictions in coming:
                     if anyway is None and _concern_others(vms, predictions):
                         anyway = await self.simulate(())
-                    yield _assessed(cluster, vms, predictions, anyway or ())
+                    assessed = _assessed(cluster, vms, predictions, anyway or ())
+                    yield await self._advise_on_ties(cluster, assessed)
+
+    async def _advise_on_ties(
+        self, cluster: Cluster, verdicts: Mapping[str, Verdict]
+    ) -> dict[str, Verdict]:
+        """Ask the scheduler whether VMs that tied VMs hold back could move together with those, and
+        add the answer to their verdicts."""
+        targets: dict[tuple[str, ...], list[str]] = {}
+        for node, verdict in verdicts.items():
+            if together := find_joint_move(cluster, verdict):
+                targets.setdefault(together, []).append(node)
+        advised = dict(verdicts)
+        for together, nodes in targets.items():
+            for node, joint in (await self.preview(together, nodes, keep=True)).items():
+                advised[node] = advise_on_joint_move(verdicts[node], joint)
+        return advised
 
     async def preview_separately(
         self, vms: Sequence[str], nodes: Sequence[str]

@@ -16,7 +16,7 @@ import re
 from collections.abc import Collection, Iterable, Iterator
 from datetime import datetime
 
-from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind, VMState
+from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind, SitePreference, VMState
 from backends.model.commands import constraint_commands, edit_marks
 from backends.model.plan import Command
 from backends.model.record import Life, Record
@@ -110,7 +110,8 @@ def find_preference(cluster: Cluster, vm: VM) -> Constraint | None:
 
 def as_group(vm: VM) -> VM:
     """Return the VM's resource group in the form that the functions for constraints take."""
-    return replace(vm, id=vm.group or "", constraints=vm.group_constraints, group_constraints=())
+    group = replace(vm, id=vm.group or "", constraints=vm.group_constraints, group_constraints=())
+    return replace(group, site_preferences=(), move_bans=())
 
 
 def find_owner(cluster: Cluster, name: str) -> VM | None:
@@ -179,6 +180,23 @@ def removed_by_move(cluster: Cluster, vm: VM, target: str) -> tuple[Constraint, 
     return tuple(removed)
 
 
+def list_overruled(cluster: Cluster, vm: VM, target: str) -> list[SitePreference]:
+    """Return the site's preferences against which a move to `target` has to ban the VM."""
+    others = (each for each in vm.site_preferences if each.node != target)
+    return [each for each in others if find_ban(cluster, vm, each.node) is None]
+
+
+def plan_unbanning(cluster: Cluster, vm: VM, target: str) -> list[Command]:
+    """Return the edits that will lift those bans, if the constraint of the move stays."""
+    nodes = dict.fromkeys(each.node for each in list_overruled(cluster, vm, target))
+    return unbanning(constraint_commands.ban_id(vm.id, node) for node in nodes)
+
+
+def unbanning(ids: Iterable[str]) -> list[Command]:
+    """Return the edits that remove these bans."""
+    return [edit_marks.permanent(constraint_commands.delete_constraint(each)) for each in ids]
+
+
 def attracts(cluster: Cluster, preference: Constraint) -> bool:
     """Whether a preference has an effect now: it has not expired, and its node is in service."""
     if preference.node is not None:
@@ -225,7 +243,7 @@ def clearing_own(
     for each in vm.constraints:
         is_of_move = (each.kind, each.node, each.expires) == (ConstraintKind.PREFER, target, None)
         is_restored = each == preference and _find_move(cluster, each) is None
-        if each in removed or (is_of_move and not is_restored):
+        if each in removed or each.id in vm.move_bans or (is_of_move and not is_restored):
             edits.append(_clear(cluster, vm, each, removed, preference))
     if of_group := find_group_move(cluster, vm, target):
         edits.append(_clear(cluster, as_group(vm), of_group, removed))

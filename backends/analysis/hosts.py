@@ -47,7 +47,8 @@ def why_cannot_host(cluster: Cluster, name: str | None) -> str | None:
 
 def is_banned(vm: VM, node: str) -> bool:
     """Return whether the site's constraints keep the VM off this node. No move lifts those."""
-    by_location = any(each.node == node and each.is_of_location for each in vm.obstacles)
+    lasting = (each for each in vm.obstacles if not each.is_preference)
+    by_location = any(each.node == node and each.is_of_location for each in lasting)
     return by_location or node in deliberate_bans(vm)
 
 

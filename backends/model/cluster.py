@@ -207,7 +207,14 @@ class Obstacle(msgspec.Struct, frozen=True):
     is_of_location: bool = False
     """Whether it follows from the site's location constraints."""
     is_preference: bool = False
-    """Whether it holds only while a node that the VM prefers can run it."""
+    """Whether it holds only while a node that the VM prefers can run it. A move overcomes it."""
+
+
+class SitePreference(msgspec.Struct, frozen=True):
+    """A location constraint of the site by which a VM prefers a node with INFINITY."""
+
+    id: str
+    node: str
 
 
 class ConstraintKind(StrEnum):
@@ -342,6 +349,11 @@ class VM(msgspec.Struct, frozen=True):
     """Its `resource-stickiness`; in a group, that of all members."""
     is_stuck: bool = False
     """Whether a move has to lower its stickiness, which is INFINITY."""
+    site_preferences: tuple[SitePreference, ...] = ()
+    """A move to another node has to ban it from these nodes."""
+    move_bans: tuple[str, ...] = ()
+    """The ids of such bans. They count as part of its `cli-prefer` constraint, and are among
+    `constraints` only if somebody has removed that."""
     pause_reason: PauseReason | None = None
     """Set only while its state is `PAUSED`."""
     ran_before_pause: bool = False

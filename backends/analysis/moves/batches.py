@@ -5,7 +5,13 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
-from backends.analysis.constraints import find_preference, is_group_moved, list_bans, plan_clearing
+from backends.analysis.constraints import (
+    find_preference,
+    is_group_moved,
+    list_bans,
+    plan_clearing,
+    plan_unbanning,
+)
 from backends.analysis.moves.ties import list_joint_moves
 from backends.analysis.op_history import ran_on_before
 from backends.model.cluster import VM, Cluster
@@ -104,6 +110,8 @@ def move_commands(
                 continue
             if find_preference(cluster, vms[name]):
                 commands.append(constraint_commands.keep_move(name, target))
+            else:
+                commands += plan_unbanning(cluster, vms[name], target)
             if is_group_moved(vms[name], target):
                 commands.append(constraint_commands.keep_move(vms[name].group or "", target))
     return tuple(commands)

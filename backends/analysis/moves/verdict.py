@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator, Mapping, Sequence, Sized
 
 from backends.analysis.constraints import (
@@ -9,6 +10,7 @@ from backends.analysis.constraints import (
     deliberate_bans,
     describe,
     find_ban,
+    list_overruled,
     prefers,
     why_on_purpose,
 )
@@ -20,7 +22,7 @@ from backends.analysis.moves.capacity import Capacity
 from backends.analysis.moves.footprint import on_arrival
 from backends.analysis.moves.pending import expect_memory
 from backends.analysis.moves.risks import automatic_protection, risks, unknown_libvirt
-from backends.analysis.moves.ties import explain_ties
+from backends.analysis.moves.ties import explain_ties, list_missing
 from backends.analysis.op_history import in_words_where, places, ran_on_before
 from backends.analysis.preconditions import why_unsupported
 from backends.analysis.quorum import why_no_move
@@ -36,6 +38,7 @@ from backends.model.cluster import (
     Cluster,
     ConstraintKind,
     NodeState,
+    Obstacle,
     VMState,
 )
 from backends.model.cluster_shell import in_shell
@@ -166,7 +169,8 @@ def assess_move(
     reasons += _describe_side_effects(cluster, returning, others, afterwards)
     reasons += shortages
     kind = _choose_kind(reboots, shortages, returning, reasons)
-    reasons += _describe_lowered_stickiness(cluster, vms)  # This makes no verdict worse.
+    reasons += _describe_lowered_stickiness(cluster, vms)  # These make no verdict worse.
+    reasons += _describe_overruled(cluster, vms, node)
 
     also_rebooted = stopped_guests(cluster, (*others, *follows))
     return Verdict(
@@ -252,6 +256,18 @@ def _describe_lowered_stickiness(cluster: Cluster, vms: Sequence[str]) -> Iterat
             yield f"the resource-stickiness of {vm.id} is INFINITY; the move lowers it temporarily"
 
 
+def _describe_overruled(cluster: Cluster, vms: Sequence[str], node: str) -> Iterator[str]:
+    """Yield a note for each VM that can move only with a ban from the nodes that it prefers."""
+    for vm in filter(None, map(cluster.vm, vms)):
+        if overruled := list_overruled(cluster, vm, node):
+            ids = all_of(dict.fromkeys(each.id for each in overruled))
+            nodes = all_of(dict.fromkeys(each.node for each in overruled))
+            yield (
+                f"{vm.id} prefers {nodes} with INFINITY ({ids}); "
+                "the move bans it from there until it has arrived"
+            )
+
+
 def _find_lifted_bans(cluster: Cluster, vms: Sequence[str], node: str) -> Iterator[str]:
     """Yield the ids of these VMs' bans from the node, which the move removes."""
     for vm in map(cluster.vm, vms):
@@ -296,13 +312,9 @@ def _why_not_there(
 ) -> str:
     """Say what keeps the VM from the node, and what Pacemaker would do `instead`. `moved`: all VMs
     of the move."""
-    vm_there = cluster.vm(vm)
-    known = vm_there.obstacles if vm_there is not None else ()
-    there = [each for each in known if each.node == node]
-    # That a tied VM is not there yet is no cause, since it would move along.
-    causes = [each for each in there if each.needs not in cluster.tied_to(vm)]
-    keeps = "; ".join(dict.fromkeys(each.reason for each in causes or there))
-    if all(each.needs for each in causes):
+    obstacles = _list_obstacles(cluster, vm, node)
+    keeps = "; ".join(dict.fromkeys(each.reason for each in obstacles))
+    if all(each.needs for each in obstacles):
         keeps = explain_ties(cluster, moved or [vm], vm, node) or keeps
     if not keeps:
         keeps = _describe_awaited_fencing(cluster) or "a constraint or dependency prevents it"
@@ -310,6 +322,41 @@ def _why_not_there(
     if instead is not None:
         return f"{refusal}; instead it would {_describe_action(cluster, instead)}"
     return refusal
+
+
+def _list_obstacles(cluster: Cluster, name: str, node: str) -> list[Obstacle]:
+    """Return what may keep the VM from the node in spite of a move."""
+    vm = cluster.vm(name)
+    known = vm.obstacles if vm is not None else ()
+    there = [each for each in known if each.node == node and not each.is_preference]
+    # That a tied VM is not there yet is no cause, since it would move along.
+    return [each for each in there if each.needs not in cluster.tied_to(name)] or there
+
+
+def find_joint_move(cluster: Cluster, verdict: Verdict) -> tuple[str, ...] | None:
+    """Return the VMs of a move that the scheduler has refused, together with the VMs that hold them
+    back; `None` if there are none, or if something else is in the way."""
+    if verdict.kind is not VerdictKind.REFUSED:
+        return None
+    missing: list[str] = []
+    for vm in verdict.vms:
+        if not all(each.needs for each in _list_obstacles(cluster, vm, verdict.node)):
+            return None
+        missing += list_missing(cluster, verdict.vms, vm, verdict.node)
+    return (*verdict.vms, *dict.fromkeys(missing)) if missing else None
+
+
+def advise_on_joint_move(refused: Verdict, joint: Verdict) -> Verdict:
+    """Add to a refusal the advice to move tied VMs together, or why that would not help. `joint`:
+    the verdict on that move."""
+    command = shlex.join(("vmferry", "move", ",".join(joint.vms), joint.node))
+    if joint.kind is VerdictKind.REFUSED:
+        advice = f"They cannot move together either. {joint.reasons[0]}"
+    elif joint.reboots:
+        advice = f"Moving them together would reboot {all_of(joint.reboots)}"
+    else:
+        advice = f"To move them together, run `{command}`"
+    return replace(refused, reasons=(*refused.reasons[:-1], f"{refused.reasons[-1]}. {advice}"))
 
 
 def _describe_awaited_fencing(cluster: Cluster) -> str | None:

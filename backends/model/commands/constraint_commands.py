@@ -100,6 +100,11 @@ def ban(vm: str, node: str, lifetime: str | None = None) -> Command:
     )
 
 
+def ban_id(vm: str, node: str) -> str:
+    """Return the id that `crm_resource` gives to a ban."""
+    return f"cli-ban-{vm}-on-{node}"
+
+
 def add_constraint(constraint: Constraint) -> Command:
     """Set a ban or a preference with the elements and ids that `crm_resource` writes."""
     name, vm, node = map(escaped, (constraint.id, constraint.vm, constraint.node or ""))

@@ -84,6 +84,8 @@ async def find_pacing(backend: Backend, safeguards: Safeguards, limit: int) -> P
             continue
         if each.dependents or vm.id in safeguards.tied or _may_be_on_drbd(backend, vm.id):
             continue
+        if vm.site_preferences:
+            continue  # It would be banned from its node for as long as it waits.
         sizes[vm.id] = each.resident_bytes or vm.memory_bytes or 1
     if safeguards.doubt is not None or not await _may_serialize(backend, [*sizes]):
         return Pacing()

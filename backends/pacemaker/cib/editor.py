@@ -24,6 +24,7 @@ from backends.pacemaker.cib import patches, records
 from backends.pacemaker.cib.edits import apply_commands, merge_into
 from backends.pacemaker.cib.group_moves import list_group_moves
 from backends.pacemaker.cib.locations import node_of
+from backends.pacemaker.cib.move_bans import lift_move_bans, update_move_bans
 from backends.pacemaker.cib.stickiness import STICKINESS, choose_lowered
 from backends.pacemaker.xml import parse
 
@@ -70,14 +71,18 @@ class Editor:
         whole = deepcopy(configuration) if any(map(_reaches_anywhere, edits)) else None
         of_groups = [move for edit in edits for move in list_group_moves(self._root, edit)]
         edits = [*edits, *of_groups]
+        taken_back = [*taken_back]
+        ended = {record.resource for record in taken_back if record.unreadable is None}
+        bans = lift_move_bans(self._root, ended)
         try:
             for edit in edits:
+                bans += update_move_bans(self._root, edit)
                 self._apply(edit, constraints, {*unrecorded})
             stuck = choose_lowered(self._root, moved_by(edits) - {*unrecorded})
             lowered = [self._lower_stickiness(vm, value) for vm, value in stuck.items()]
         except ValueError as error:
             raise BadAnswer(str(error)) from error
-        purposes = [*(edit.purpose for edit in edits), *lowered]
+        purposes = [*(edit.purpose for edit in edits), *bans, *lowered]
         for name in meta_changed_by(followed_by):
             if name in self._resources and self._tidy(name):
                 purposes.append(f"move the meta attributes of {name} out of vmferry's record")

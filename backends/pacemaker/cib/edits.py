@@ -18,6 +18,7 @@ from backends.model.plan import Command
 from backends.pacemaker.cib import records
 from backends.pacemaker.cib.group_moves import list_group_moves
 from backends.pacemaker.cib.locations import is_cli_constraint, node_of
+from backends.pacemaker.cib.move_bans import update_move_bans
 from backends.pacemaker.cib.patches import apply_patch
 from backends.pacemaker.cib.stickiness import lower_stickiness
 from backends.pacemaker.config.node_attributes import names_of_nodes
@@ -32,6 +33,7 @@ def apply_commands(cib: etree._Element, commands: Iterable[Command]) -> None:
     for command in commands:
         lower_stickiness(cib, command.edit.moves if command.edit else ())
         apply_commands(cib, list_group_moves(cib, command))
+        update_move_bans(cib, command)
         match command.argv:
             case ("crm_resource", *_):
                 _apply_crm_resource(cib, command)

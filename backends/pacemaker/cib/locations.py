@@ -240,7 +240,7 @@ def _why_not(
             why = f"{name} allows probes for it only on other nodes (resource-discovery)"
             yield Obstacle(node, why, is_of_location=True)
         elif homes and node not in homes:
-            why = f"{name} prefers it on {' or '.join(homes)} with INFINITY, as a move does"
+            why = f"{name} prefers it on {' or '.join(homes)} with INFINITY"
             yield Obstacle(node, why, is_of_location=True, is_preference=True)
 
 

@@ -10,12 +10,13 @@ Sources: `unpack_constraints`, `apply_node_health` of `pcmk_sched_nodes.c` and
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from msgspec import Struct, field
 
 from backends.analysis.moves.ties import group_vms
-from backends.model.cluster import Obstacle
+from backends.model.cluster import Obstacle, SitePreference
+from backends.model.text import all_of
 from backends.pacemaker.agents import KNOWN
 from backends.pacemaker.cib import failures
 from backends.pacemaker.cib.colocations import Colocation, Members, colocations, missing_tickets
@@ -26,6 +27,7 @@ from backends.pacemaker.cib.locations import (
     members_of,
     read_restrictions,
 )
+from backends.pacemaker.cib.move_bans import list_move_bans, read_site_preferences
 from backends.pacemaker.config.nvpairs import score_of
 from backends.pacemaker.config.resolver import ResolvedConfig
 from backends.pacemaker.xml import number, truth
@@ -34,7 +36,7 @@ _COLOURS = ("red", "yellow")
 
 
 class Obstacles(Struct, frozen=True):
-    """`needs` and `capacity` are empty if the cluster ignores utilization."""
+    """`needs`, `capacity` and `tied` are empty if the cluster ignores utilization."""
 
     on_nodes: Mapping[str, tuple[Obstacle, ...]] = field(default_factory=dict)
     colocations_by_vm: Mapping[str, tuple[Colocation, ...]] = field(default_factory=dict)
@@ -44,6 +46,11 @@ class Obstacles(Struct, frozen=True):
     capacity: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     health: Mapping[str, str] = field(default_factory=dict)
     """The nodes whose health is red or yellow, if the cluster takes that into account."""
+    site_preferences: Mapping[str, tuple[SitePreference, ...]] = field(default_factory=dict)
+    move_bans: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """The ids of the bans by which moves overcome those preferences, by VM."""
+    tied: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """By resource, the others that must run on its node."""
 
     def of(self, vm: str, places: Mapping[str, tuple[str, ...]]) -> tuple[Obstacle, ...]:
         """What keeps a VM from nodes. `places`: where each resource is active."""
@@ -67,15 +74,24 @@ class Obstacles(Struct, frozen=True):
             yield from (Obstacle(node, why, one.other) for node in self.nodes if node not in there)
 
     def without_room(self, vm: str, places: Mapping[str, tuple[str, ...]]) -> Iterator[Obstacle]:
-        """The nodes that have too little capacity left for a VM."""
+        """The nodes that have too little capacity left for a VM, or for it and the resources that
+        would have to come with it."""
         for node, capacity in self.capacity.items():
             there = [r for r, nodes in places.items() if node in nodes and r != vm]
-            for name, said in self.needs.get(vm, {}).items():
-                needed, left = number(said) or 0, number(capacity.get(name)) or 0
-                left -= sum(number(self.needs.get(r, {}).get(name)) or 0 for r in there)
-                if needed > left:
-                    rest = f"only {left} are" if left > 0 else "none is"
-                    yield Obstacle(node, f"it needs {needed} of {name}, but {rest} left there")
+            along = [r for r in self.tied.get(vm, ()) if places.get(r) and node not in places[r]]
+            along = [r for r in along if self.needs.get(r)]
+            for name in dict.fromkeys(key for r in (vm, *along) for key in self.needs.get(r, {})):
+                left = (number(capacity.get(name)) or 0) - self._sum_needs(there, name)
+                rest = f"but {f'only {left} are' if left > 0 else 'none is'} left there"
+                alone, joint = self._sum_needs([vm], name), self._sum_needs([vm, *along], name)
+                if name in self.needs.get(vm, {}) and alone > left:
+                    yield Obstacle(node, f"it needs {alone} of {name}, {rest}")
+                elif along and joint > left and node not in places.get(vm, ()):
+                    why = f"it must run with {all_of(along)}, and together they need {joint}"
+                    yield Obstacle(node, f"{why} of {name}, {rest}")
+
+    def _sum_needs(self, resources: Iterable[str], name: str) -> int:
+        return sum(number(self.needs.get(each, {}).get(name)) or 0 for each in resources)
 
 
 def obstacles(
@@ -119,7 +135,26 @@ def obstacles(
         if counts
         else {},
         health,
+        read_site_preferences(configured),
+        _index_move_bans(configured),
+        _index_ties(configured, members) if counts else {},
     )
+
+
+def _index_ties(configured: ResolvedConfig, members: Members) -> dict[str, tuple[str, ...]]:
+    found = {}
+    for tie in group_vms(read_ties(configured.root, members, mandatory=True)):
+        for name in tie:
+            found[name] = tuple(other for other in tie if other != name)
+    return found
+
+
+def _index_move_bans(configured: ResolvedConfig) -> dict[str, tuple[str, ...]]:
+    found: dict[str, tuple[str, ...]] = {}
+    for ban in list_move_bans(configured.root):
+        vm = ban.get("rsc", "")
+        found[vm] = (*found.get(vm, ()), ban.get("id", ""))
+    return found
 
 
 def _inherited_bans(configured: ResolvedConfig, members: Members) -> Iterator[tuple[str, Obstacle]]:
@@ -151,6 +186,7 @@ def _restrictions_of_tied(
     vms = {each.id for each in configured.primitives() if KNOWN.runs_a_domain(each.agent)}
     tied_vms = {name: vms.intersection(tie) for tie in ties for name in tie if name not in vms}
     graph = read_dependencies(configured.root, members)
+    preferences = read_site_preferences(configured)
     for each in read_restrictions(configured, members, tied_vms) if tied_vms else ():
         if not vms.isdisjoint(members[each.resource]):
             continue  # It is a constraint of a VM too.
@@ -161,7 +197,9 @@ def _restrictions_of_tied(
             if not each.preferred and each.restricts(graph.colocated_with(vm)):
                 continue  # `_inherited_bans` names it.
             for node, how in reasons.items():
-                yield vm, Obstacle(node, f"it must run with {each.resource}, which {each.id} {how}")
+                why = f"it must run with {each.resource}, which {each.id} {how}"
+                is_of_group = any(own.id == each.id for own in preferences.get(vm, ()))
+                yield vm, Obstacle(node, why, is_preference=is_of_group and node not in each.banned)
 
 
 def _needing_healthy_nodes(configured: ResolvedConfig) -> Iterator[str]:

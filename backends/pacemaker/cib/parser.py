@@ -31,6 +31,7 @@ from backends.pacemaker.cib.locations import (
     node_of,
     unprobed,
 )
+from backends.pacemaker.cib.move_bans import list_move_bans
 from backends.pacemaker.cib.obstacles import Obstacles, obstacles
 from backends.pacemaker.cib.records import PREFIX, read_records
 from backends.pacemaker.cib.resources import configured_resources
@@ -394,11 +395,15 @@ def _vms(configured: ResolvedConfig, agents: Agents, top: etree._Element) -> Ite
 
 
 def _constraints(root: etree._Element) -> Iterator[Constraint]:
-    there = names_of_nodes(root)
-    for location in root.iterfind("configuration/constraints/rsc_location"):
+    there, of_moves = names_of_nodes(root), list_move_bans(root)
+    locations = root.findall("configuration/constraints/rsc_location")
+    ids = {location.get("id") for location in locations}
+    for location in locations:
         name, vm = location.get("id", ""), location.get("rsc")
         if vm is None or not is_cli_constraint(name):
             continue
+        if location in of_moves and f"cli-prefer-{vm}" in ids:
+            continue  # It comes and goes with that constraint.
         prefers = name.startswith("cli-prefer-")
         node = node_of(location)
         yield Constraint(

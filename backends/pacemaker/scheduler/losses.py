@@ -19,6 +19,7 @@ from backends.model.audit import NO_LOSS, Loss, PlannedMoves
 from backends.model.errors import BadAnswer
 from backends.model.plan import Action
 from backends.pacemaker import xml
+from backends.pacemaker.cib.move_bans import find_rivals
 from backends.pacemaker.scheduler.moves import (
     MOVE_ID,
     at_constraints,
@@ -58,8 +59,9 @@ def prepare(cib: bytes, planned: PlannedMoves | None = None) -> bytes:
         state.text = "\n"  # no line has two of them
     if planned is None:
         return etree.tostring(root)
+    constraints = move_constraints(planned.places.items(), find_rivals(root, planned.places))
     head, tail = at_constraints(root)
-    return head + move_constraints(planned.places.items()) + tail
+    return head + constraints + tail
 
 
 def argv(

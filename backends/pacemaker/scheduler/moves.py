@@ -10,7 +10,7 @@ VM stays. The state in between is kept in a temporary file on that node, in memo
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import pairwise
 
 from lxml import etree
@@ -24,8 +24,12 @@ from backends.pacemaker import xml_repair
 from backends.pacemaker.cib.edits import apply_commands
 from backends.pacemaker.cib.group_moves import find_group_preferences
 from backends.pacemaker.cib.locations import is_cli_constraint
+from backends.pacemaker.cib.move_bans import find_rivals, make_ban
 from backends.pacemaker.cib.stickiness import lower_stickiness
 from backends.pacemaker.xml import cib_version, errors_of, flag, parse
+
+Rivals = Mapping[str, Sequence[str]]
+"""By VM, the nodes from which its move bans it."""
 
 _MARK = "vmferry-constraints"
 
@@ -135,11 +139,12 @@ class MovesQuestion(Struct, frozen=True):
     tail: bytes
     vms: tuple[str, ...]
     version: CibVersion
+    rivals: Rivals = {}
 
     def about(self, nodes: Sequence[str]) -> tuple[tuple[str, ...], bytes]:
         """The command and its stdin."""
         moves = [[(vm, node) for vm in self.vms] for node in nodes]
-        return request(self.head, self.tail, moves, runs=2)
+        return request(self.head, self.tail, moves, runs=2, rivals=self.rivals)
 
     def parse(self, answer: bytes, stderr: bytes, nodes: Sequence[str]) -> dict[str, Prediction]:
         """The predictions for each of these nodes. Raises `CommandFailed` or `BadAnswer`."""
@@ -157,8 +162,9 @@ def moves_question(cib: bytes, vms: Sequence[str], kept: Collection[str] = ()) -
     """Raises `BadAnswer`. `kept`: the ids of the constraints that such a move does not remove."""
     root = without_earlier_moves(cib, vms, kept)
     version = cib_version(root)
+    rivals = find_rivals(root, vms)
     make_readable_again(root, cib)
-    return MovesQuestion(*at_constraints(root), tuple(vms), version)
+    return MovesQuestion(*at_constraints(root), tuple(vms), version, rivals)
 
 
 def without_earlier_moves(cib: bytes, vms: Sequence[str], kept: Collection[str]) -> etree._Element:
@@ -187,11 +193,15 @@ def at_constraints(root: etree._Element) -> tuple[bytes, bytes]:
 
 
 def request(
-    head: bytes, tail: bytes, targets: Sequence[Sequence[tuple[str, str]]], runs: int
+    head: bytes,
+    tail: bytes,
+    targets: Sequence[Sequence[tuple[str, str]]],
+    runs: int,
+    rivals: Rivals | None = None,
 ) -> tuple[tuple[str, ...], bytes]:
     """The command and its stdin. `targets`: for each simulation, the VMs with the node to which
     each is to move. `runs`: 2 to simulate also what happens once their constraints are removed."""
-    wanted = [move_constraints(moves) for moves in targets]
+    wanted = [move_constraints(moves, rivals or {}) for moves in targets]
     if len(wanted) == runs == 1:
         return ("sh", "-c", _SINGLE, "vmferry"), head + wanted[0] + tail
     sizes = (str(len(part)) for part in (head, tail))
@@ -249,9 +259,15 @@ def parse_single(answer: bytes, stderr: bytes, status: int | None) -> tuple[Acti
     return tuple(_actions(_document(answer, status or -1, stderr)))
 
 
-def move_constraints(moves: Iterable[tuple[str, str]]) -> bytes:
+def move_constraints(moves: Iterable[tuple[str, str]], rivals: Rivals) -> bytes:
     """The constraints that move each of these VMs to its node."""
-    return b"".join(_prefer(f"{MOVE_ID}{index}", *move) for index, move in enumerate(moves))
+    constraints = []
+    for index, (vm, target) in enumerate(moves):
+        constraints.append(_prefer(f"{MOVE_ID}{index}", vm, target))
+        for number, node in enumerate(rivals.get(vm, ())):
+            if node != target:
+                constraints.append(etree.tostring(make_ban(f"{MOVE_ID}{index}-{number}", vm, node)))
+    return b"".join(constraints)
 
 
 def _prefer(name: str, vm: str, node: str) -> bytes:

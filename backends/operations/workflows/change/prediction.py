@@ -156,6 +156,12 @@ def _why_no_move(vm: VM, node: str, own: Sequence[Action]) -> str | None:
         return None
     if any(action.target == node and not action.is_blocked for action in own):
         return None
+    if own_home := next((each for each in vm.site_preferences if each.node != node), None):
+        return (
+            f"Pacemaker would not move {vm.id} there, because {own_home.id} prefers "
+            f"{own_home.node} with INFINITY. To move it and keep it there, run "
+            f"`vmferry move {vm.id} {node} --keep`"
+        )
     return (
         f"Pacemaker would not move {vm.id} there: `vmferry move {vm.id} {node} --dry-run` shows why"
     )

@@ -7,7 +7,7 @@ from enum import StrEnum
 
 from msgspec import Struct, field
 
-from backends.analysis.constraints import plan_clearing
+from backends.analysis.constraints import plan_clearing, plan_unbanning
 from backends.analysis.health.sightings import describe_sighting
 from backends.analysis.hosts import why_no_libvirt, why_start_fails
 from backends.analysis.moves.batches import (
@@ -279,6 +279,8 @@ class EvacuationPlan(Struct, frozen=True):
         for wave in group_into_writes(self.cluster, trips, alone, self.at_once):
             yield from _list_history_cleanups([live[vm] for vm in wave], EvacuationWay.VM_BY_VM)
             yield from list_move_edits(self.cluster, {vm: trips[vm][1] for vm in wave})
+            for vm in filter(None, map(self.cluster.vm, wave)):
+                yield from plan_unbanning(self.cluster, vm, trips[vm.id][1])
 
 
 def _list_history_cleanups(leaving: Sequence[EvacuatedVM], way: EvacuationWay) -> Iterator[Command]:

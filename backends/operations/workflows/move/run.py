@@ -13,7 +13,7 @@ from functools import partial
 from msgspec import Struct
 
 from backends.aio.limits import stretch
-from backends.analysis.constraints import clearing_own, restoring_bans
+from backends.analysis.constraints import clearing_own, restoring_bans, unbanning
 from backends.analysis.health.lifting import advise_on_move_constraint
 from backends.analysis.moves.outcome import (
     GUARDED,
@@ -227,9 +227,11 @@ async def clear_moves(run: Run, moves: Sequence[MoveIntent], *, has_failed: bool
         edits = []
         for move in moves:
             vm = cluster.vm(move.vm)
-            if vm is None or vm.id in kept:
+            if vm is None:
                 continue
-            if move.keep and _has_arrived(cluster, move) and is_preferred_on(vm, move.target):
+            if vm.id in kept:
+                edits += unbanning(vm.move_bans)
+            elif move.keep and _has_arrived(cluster, move) and is_preferred_on(vm, move.target):
                 records = _list_move_records(run, move)
                 edits += [keep_move(each.resource, move.target) for each in records]
             elif _has_arrived(cluster, move):

@@ -1,0 +1,133 @@
+"""A site's preference of INFINITY weighs as much as the constraint of a move, so the VM would not
+go to its target. A move therefore bans the VM from the preferred nodes. Pure.
+
+The bans end with the move, since they would keep the guest down if its target failed. The move's
+constraint then holds the VM alone: of nodes with equal scores, Pacemaker chooses the one where a
+resource runs (`assign_best_node` of 2.1.5 and 3.0).
+
+The bans have the ids that `crm_resource --clear` removes. They differ from those of `crm_resource
+--ban` in two attributes, both of which mean the same as Pacemaker's defaults.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+
+from lxml import etree
+
+from backends.model.cluster import SitePreference
+from backends.model.commands.constraint_commands import ban_id
+from backends.model.meaning import Verb
+from backends.model.plan import Command
+from backends.model.text import all_of
+from backends.pacemaker.cib.locations import is_cli_constraint, members_of, read_restrictions
+from backends.pacemaker.config.nvpairs import INFINITY, score_of
+from backends.pacemaker.config.resolver import ResolvedConfig
+
+_LOCATIONS = "configuration/constraints/rsc_location"
+_CHANGE_PREFERENCE = (Verb.MOVE, Verb.CLEAR, Verb.SET_CONSTRAINT)
+
+
+def read_site_preferences(configured: ResolvedConfig) -> dict[str, tuple[SitePreference, ...]]:
+    """Return the site's preferences of INFINITY, by primitive. That of one member of a group counts
+    for all of them."""
+    root = configured.root
+    if not _may_have_site_preferences(root):
+        return {}
+    members = members_of(root)
+    groups: dict[str, tuple[str, ...]] = {}
+    for group in root.iterfind("configuration/resources/group"):
+        names = members.get(group.get("id", ""), ())
+        groups |= dict.fromkeys(names, names)
+    found: dict[str, dict[SitePreference, None]] = {}
+    for each in read_restrictions(configured, members, members):
+        if each.promoted or is_cli_constraint(each.id):
+            continue
+        nodes = [node for node in each.preferred if node in configured.nodes]
+        preferences = dict.fromkeys(SitePreference(each.id, node) for node in nodes)
+        for primitive in each.primitives:
+            for name in groups.get(primitive, (primitive,)):
+                found.setdefault(name, {}).update(preferences)
+    return {name: tuple(preferences) for name, preferences in found.items() if preferences}
+
+
+def _may_have_site_preferences(root: etree._Element) -> bool:
+    """Spares most moves the time that it takes to resolve a large configuration."""
+    for location in root.iterfind(_LOCATIONS):
+        if is_cli_constraint(location.get("id", "")):
+            continue
+        for each in (location, *location.iterfind("rule")):
+            if "id-ref" in each.attrib or (score_of(each.get("score")) or 0) >= INFINITY:
+                return True
+    return False
+
+
+def find_rivals(root: etree._Element, vms: Collection[str]) -> dict[str, tuple[str, ...]]:
+    """Return the nodes from which a move has to ban each of these VMs, unless one is its target."""
+    if not vms or not _may_have_site_preferences(root):
+        return {}
+    configured = ResolvedConfig(root)
+    preferences = read_site_preferences(configured)
+    restrictions = read_restrictions(configured, members_of(root), vms)
+    in_force = {each.id for each in restrictions if each.banned}
+    rivals = {}
+    for vm in vms:
+        nodes = dict.fromkeys(each.node for each in preferences.get(vm, ()))
+        rivals[vm] = tuple(node for node in nodes if ban_id(vm, node) not in in_force)
+    return rivals
+
+
+def make_ban(name: str, vm: str, node: str) -> etree._Element:
+    """Return the ban of a move, with this id."""
+    ban = etree.Element("rsc_location", id=name, rsc=vm, node=node, score="-INFINITY")
+    ban.set("resource-discovery", "always")
+    return ban
+
+
+def list_move_bans(root: etree._Element) -> list[etree._Element]:
+    """Return the bans that moves have set. If a colleague sets the same ban, it gets a role, and is
+    then the colleague's."""
+    return [
+        each
+        for each in root.iterfind(f"{_LOCATIONS}[@resource-discovery='always']")
+        if each.get("role") is None
+        and each.get("id") == ban_id(each.get("rsc", ""), each.get("node", ""))
+    ]
+
+
+def update_move_bans(root: etree._Element, command: Command) -> list[str]:
+    """Make the changes to the bans of moves that belong to this edit, and return them in words. A
+    move sets its bans, and they go with the next edit of the VM's `cli-prefer` constraint."""
+    if command.edit is None:
+        return []
+    meaning = command.meaning
+    changed = [*meaning.resources] if meaning.verb in _CHANGE_PREFERENCE else []
+    if meaning.name.startswith("cli-prefer-"):
+        changed.append(meaning.name.removeprefix("cli-prefer-"))
+    targets = dict(zip(command.edit.moves, command.edit.targets, strict=False))
+    return [*lift_move_bans(root, changed), *_set_move_bans(root, targets)]
+
+
+def lift_move_bans(root: etree._Element, vms: Collection[str]) -> list[str]:
+    """Remove the bans that moves have set on these VMs, and return that in words."""
+    lifted = []
+    for ban in list_move_bans(root) if vms else ():
+        if ban.get("rsc") in vms:
+            next(ban.iterancestors()).remove(ban)
+            lifted.append(f"remove the constraint {ban.get('id')}")
+    return lifted
+
+
+def _set_move_bans(root: etree._Element, targets: Mapping[str, str]) -> list[str]:
+    purposes = []
+    for vm, rivals in find_rivals(root, targets).items():
+        nodes = [node for node in rivals if node != targets[vm]]
+        constraints = root.findall("configuration/constraints")[0]
+        for node in nodes:
+            name = ban_id(vm, node)
+            for expired in [each for each in constraints if each.get("id") == name]:
+                constraints.remove(expired)
+            constraints.append(make_ban(name, vm, node))
+        if nodes:
+            purposes.append(f"ban {vm} from {all_of(nodes)} for this move")
+    return purposes
