@@ -38,8 +38,12 @@ def _list_turns(plan: dict) -> list[dict]:
 
 def list_open_actions(call: Call, roles: Roles) -> set[str]:
     """Name the actions of the call's plan whose result Pacemaker does not show."""
+    plan = call.plans[-1] if call.plans else {}
     names = set()
-    for action in list_actions(call.plans[-1]) if call.plans else ():
+    for start in plan.get("starts", ()):  # `start-cluster` promises no node.
+        if "Started" not in roles.get(start["vm"], {}).values():
+            names.add(f"start {start['vm']}")
+    for action in list_actions(plan):
         kind, resource = action["kind"], action["resource"].partition(":")[0]
         node = action["target"] or action.get("source")
         if not _is_done(kind, roles.get(resource, {}), node):

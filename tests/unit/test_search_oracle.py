@@ -191,6 +191,12 @@ def test_a_planned_action_is_open_until_pacemaker_shows_its_result(kind, roles, 
     assert bool(list_open_actions(ended, {"x": roles})) == is_open
 
 
+def test_the_start_of_the_cluster_is_open_until_each_vm_runs_somewhere():
+    ended = call("start-cluster", 0, plan(starts=[{"vm": "web1", "node": "alpha"}]))
+    assert list_open_actions(ended, {}) == {"start web1"}
+    assert not list_open_actions(ended, {"web1": {"bravo": "Started"}})
+
+
 def test_a_rolling_reboot_has_to_reboot_its_node_and_bring_the_vms_back():
     turn = {"node": "alpha", "vms": [{"vm": "web1", "fate": "moves live"}], "not_back": []}
     planned = plan(nodes=[turn], left_out=[])
