@@ -194,6 +194,12 @@ def _read_constraint(element: Element) -> Constraint:
     )
 
 
+def _is_ban_of_a_move(constraint: Constraint, vm: str) -> bool:
+    """A move bans its VM from a node that it prefers with INFINITY, and marks that ban so."""
+    is_marked = "resource-discovery=always" in constraint.content
+    return is_marked and constraint.id.startswith(f"cli-ban-{vm}-on-")
+
+
 def _revert_records(
     configuration: Element, constraints: frozenset[Constraint]
 ) -> frozenset[Constraint]:
@@ -202,6 +208,9 @@ def _revert_records(
     for owner, name, _ in _read_settings(configuration, "cluster"):
         if name == "vmferry-prefers":
             by_id.pop(f"cli-prefer-{owner}", None)
+            for each in constraints:
+                if _is_ban_of_a_move(each, owner):
+                    by_id.pop(each.id, None)
     for pair in configuration.iterfind(".//nvpair[@name='vmferry-displaced']"):
         displaced = _read_constraint(fromstring(pair.get("value")))
         by_id[displaced.id] = displaced

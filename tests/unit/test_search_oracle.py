@@ -95,6 +95,13 @@ def test_a_record_may_stay_only_after_a_failure_and_has_to_keep_the_home():
     assert any(find_faults(recorded, state("bravo", BAN), "evacuate alpha", ()))
 
 
+def test_the_ban_of_a_move_may_stay_only_with_its_record():
+    ban = BAN.replace("charlie", "alpha").replace("/>", ' resource-discovery="always"/>')
+    for record, is_fault in ((RECORD, False), ({}, True)):
+        after = state("alpha", HOME + BAN + ban, **record)
+        assert any(find_faults(state(), after, "move web1 bravo", (), unfinished=True)) == is_fault
+
+
 @pytest.mark.parametrize(
     ("command", "reached", "missed"),
     [
