@@ -52,7 +52,7 @@ class Limit(StrEnum):
     FAILED_MOVE = "A recovery can suspend or remove a preference"
     TIED_MIGRATION = "A failed migration can stop a VM that must move with it"
     STANDBY = "A standby does not wait for a failed migration"
-    GROUP_ORDER = "A VM in a group does not wait for its storage"
+    GROUP_ORDER = "An order for a group does not delay a migration"
     UNKNOWN_DISKS = "A disconnected DRBD device holds up the start of other VMs"
     FROZEN_MIGRATION = "A stuck migration blocks other changes"
     UNPREPARED_BOOT = "After an interrupted shutdown, Pacemaker decides what starts"
