@@ -83,7 +83,7 @@ def find_bad_advice(
     asks_for_consent = call.code == REFUSED and any(plan["stopped"] for plan in call.plans)
     if call.code and not asks_for_consent and not call.command.has(CONSENT):
         yield f"it ends with exit code {call.code}: {call.last_words}"
-    if not re.search(r"stop|shut|stays? (down|off)", advice.text):
+    if not re.search(r"stop|shut|stays? (down|off)", advice.text, re.IGNORECASE):
         for vm in sorted(before.processes.keys() - after.processes.keys()):
             yield f"it leaves {vm} stopped"
     if call.command.verb == "clear":
