@@ -195,7 +195,8 @@ update: $(STAMP)
 
 # Beside .venv: environments with other Pythons. Some tests run vmferry under each that is there, so
 # these follow the locks as well.
-test-system test-lab: .venv-$(BUNDLED)/.installed $(wildcard .venv-3.*/.installed)
+OTHER_STAMPS := .venv-$(BUNDLED)/.installed $(wildcard .venv-3.*/.installed)
+test-system test-lab: $(OTHER_STAMPS)
 pythons: $(PYTHONS:%=.venv-%/.installed)
 bundled-python: .venv-$(BUNDLED)/.installed
 

@@ -133,7 +133,7 @@ def test_the_summary_of_ci_names_what_passed_only_at_its_second_try(
     lab_tests = shlex.join([sys.executable, "-m", "pytest", "-p", "support.second_try"])
     lab_tests += " -p xdist.plugin"
     recipe = [shutil.which("make"), "-n", "-f", str(ROOT / "Makefile"), "test-lab"]
-    recipe += ["STAMP=", f"LAB_TESTS={lab_tests}"]
+    recipe += ["STAMP=", "OTHER_STAMPS=", f"LAB_TESTS={lab_tests}"]
     make = tmp_path / "make"
     make.write_text(
         '#!/bin/sh\n[ "$*" = test-lab ] || exit 0\n'

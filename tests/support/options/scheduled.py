@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from lxml import etree
 
+from backends.pacemaker.cib.move_bans import find_rivals, make_ban
 from backends.pacemaker.cib.stickiness import lower_stickiness
 from support.options.recorded_cluster import Tools
 
@@ -34,7 +35,7 @@ SETTLE = "settle rest; state end"
 CHANGE = "settle moved; state end"
 MOVE = """
 settle moved; state there
-sed -i '/id="the-move"/d' "$CIB_file"
+sed -i '/id="the-move/d' "$CIB_file"
 settle cleared; state end
 """
 
@@ -104,10 +105,13 @@ def failed(
 
 
 def _told_to_move(cib: bytes, vm: str, node: str) -> bytes:
-    """The constraint has a line of its own, so that it can be taken out again."""
+    """Each constraint has a line of its own, so that it can be taken out again."""
     root = etree.fromstring(cib)
     constraints = root.find("configuration/constraints")
     assert constraints is not None
+    for rival in find_rivals(root, [vm]).get(vm, ()):
+        if rival != node:
+            constraints.append(make_ban(f"the-move-from-{rival}", vm, rival))
     etree.SubElement(
         constraints, "rsc_location", id="the-move", rsc=vm, node=node, score="INFINITY"
     )
