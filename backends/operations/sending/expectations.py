@@ -107,10 +107,10 @@ class Expectations:
             now = time.monotonic()
             return now > idle_since + limit_s or now > began + SETTLED_WITHIN_S
 
-        is_due = await has_come(run.cluster)
-        if not is_due:
-            is_due = await wait_for_pacemaker(run.backend, has_come, is_overdue=is_overdue)
-        if not is_due:
+        is_in_time = await has_come(run.cluster)
+        if not is_in_time:
+            is_in_time = await wait_for_pacemaker(run.backend, has_come, is_overdue=is_overdue)
+        if not is_in_time:
             waited = span_text(time.monotonic() - began)
             run.say(Stage.FOLLOWING, f"gave up waiting for {awaited} after {waited}", is_note=True)
             self._given_up.update(await self._find_missing_attributes(run))
@@ -128,7 +128,8 @@ class Expectations:
 
     async def _describe_awaited(self, run: Sender, for_stops: bool) -> str | None:
         """Return what has to happen next, to follow "waiting for"; `None` if nothing has."""
-        for (resource, node), attribute in (await self._find_missing_attributes(run)).items():
+        if missing := await self._find_missing_attributes(run):
+            (resource, node), attribute = min(missing.items())
             return f"{resource} to set {attribute} on {node}"
 
         promoted = _count_promoted(run.cluster)

@@ -11,7 +11,7 @@ from typing import NoReturn
 
 from lxml import etree
 
-from backends.model.commands.constraint_commands import SET_CONSTRAINTS, unprobed_id
+from backends.model.commands.constraint_commands import SET_CONSTRAINTS, ban_id, unprobed_id
 from backends.model.commands.op_commands import SET_OPERATION
 from backends.model.errors import BadAnswer
 from backends.model.plan import Command
@@ -173,7 +173,7 @@ def _clear_node(cib: etree._Element, vm: str, node: str) -> None:
     for location in constraints.findall("rsc_location"):
         name = location.get("id")
         prefers = name == f"cli-prefer-{vm}" and node_of(location) == node
-        if prefers or name == f"cli-ban-{vm}-on-{node}":
+        if prefers or name == ban_id(vm, node):
             constraints.remove(location)
 
 
@@ -181,7 +181,7 @@ def _add_preference(cib: etree._Element, vm: str, node: str) -> None:
     """Make the VM prefer a node. The new preference replaces the old one and lifts the ban on its
     node. Other bans stay."""
     constraints = _find_constraints(cib)
-    prefer, ban = f"cli-prefer-{vm}", f"cli-ban-{vm}-on-{node}"
+    prefer, ban = f"cli-prefer-{vm}", ban_id(vm, node)
     for location in constraints.findall("rsc_location"):
         if location.get("id") in (prefer, ban):
             constraints.remove(location)
@@ -192,7 +192,7 @@ def _add_preference(cib: etree._Element, vm: str, node: str) -> None:
 def _add_ban(cib: etree._Element, vm: str, node: str) -> None:
     """Ban the VM from a node. The new ban replaces an older one on the node. A preference for the
     node stays."""
-    constraints, name = _find_constraints(cib), f"cli-ban-{vm}-on-{node}"
+    constraints, name = _find_constraints(cib), ban_id(vm, node)
     for location in constraints.findall("rsc_location"):
         if location.get("id") == name:
             constraints.remove(location)

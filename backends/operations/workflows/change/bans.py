@@ -50,7 +50,7 @@ def _would_move(vm: VM, kind: ChangeKind, node: str) -> bool:
 def _plan_ban(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Change | str:
     """Plan to keep a VM from a node, or to change the lifetime of its ban there."""
     old = _find_constraints(vm, ConstraintKind.BAN, node)
-    new = Constraint(f"cli-ban-{vm.id}-on-{node}", vm.id, node, ConstraintKind.BAN)
+    new = Constraint(constraint_commands.ban_id(vm.id, node), vm.id, node, ConstraintKind.BAN)
     if any(is_in_force(cluster, each) for each in old):
         # Only the lifetime changes. Between two bans, the VM could return.
         end = None if lifetime_s is None else _format_expiry(cluster.taken_at + lifetime_s)
