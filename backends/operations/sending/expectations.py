@@ -97,7 +97,7 @@ class Expectations:
             nonlocal awaited, idle_since
             earlier, awaited = awaited, await self._describe_awaited(run, for_stops)
             if awaited not in (None, earlier):
-                run.say(Stage.FOLLOWING, f"waiting for {awaited}", is_note=True)
+                run.say(Stage.FOLLOWING, f"waiting for {awaited}")
             if is_busy(cluster) or cluster.stale_pacemaker():
                 idle_since = time.monotonic()
             return awaited is None

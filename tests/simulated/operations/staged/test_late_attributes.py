@@ -8,6 +8,7 @@ import pytest
 from backends.model.commands import node_commands
 from backends.model.errors import WorkflowFailed
 from backends.model.plan import Action, ActionKind
+from backends.operations.checklist.tracking import Checklist, advance
 from backends.operations.planning.proposal import Context
 from backends.operations.resume import resume
 from backends.operations.workflows.unstandby import propose_unstandby
@@ -71,6 +72,12 @@ def fail_next_copy(backend):
     backend.world.fail_next_migration("db-primary")
 
 
+def list_steps(backend, reports):
+    """Return what the checklist says that it waits for, on the board and the command line."""
+    steps = (advance(Checklist(), each, backend.cluster).step for each in reports)
+    return [step for step in steps if step.startswith("waiting")]
+
+
 def later(seconds, *events):
     for event in events:
         asyncio.get_running_loop().call_later(seconds, event)
@@ -93,7 +100,7 @@ async def test_it_ends_after_the_migration_and_says_what_it_awaits(backend, jour
     later(10, lambda: set_pingd(backend), lambda: draw_home(backend))
     reports = await carry_out(end_standby, backend, "charlie", journal)
     assert place(backend, "db-primary") == "charlie"
-    assert "waiting for agent to set pingd on charlie" in [r.text for r in reports if r.is_note]
+    assert "waiting for agent to set pingd on charlie" in list_steps(backend, reports)
 
 
 async def test_it_waits_for_pingd_even_if_no_vm_returns(backend, journal):
@@ -112,7 +119,7 @@ async def test_it_waits_for_a_promotion_and_the_migration_after_it(backend, jour
     later(25, lambda: draw_home(backend))
     reports = await carry_out(end_standby, backend, "charlie", journal)
     assert place(backend, "db-primary") == "charlie"
-    assert [each.text for each in reports if each.is_note] == [
+    assert list_steps(backend, reports)[:2] == [
         "waiting for agent to be promoted",
         "waiting for Pacemaker to migrate db-primary",
     ]
