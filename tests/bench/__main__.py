@@ -27,10 +27,12 @@ from bench import (
     opening,
     report,
     scheduler,
+    shared_link,
 )
 from bench.result_row import Row, printed, write
 from tui.cli.startup import THRESHOLD
 
+WITH_OWN_LAB = (*fleet.PARTS, *shared_link.PARTS)
 PARTS = (
     "drawing",
     "flood",
@@ -41,10 +43,10 @@ PARTS = (
     "scheduler",
     "audit",
     "balance",
-    *fleet.PARTS,
+    *WITH_OWN_LAB,
     *live.PARTS,
 )
-FROM_OUTSIDE = ("drawing", "glass", "standby", "plan", "migrating", *fleet.PARTS)
+FROM_OUTSIDE = ("drawing", "glass", "standby", "plan", "migrating", *WITH_OWN_LAB)
 """These only start the command and read its terminal, so they can measure any commit."""
 SIZES = ("3/20", "8/200", "32/2000")
 REST_S = 7 * CALM_EVERY_S
@@ -108,6 +110,9 @@ def rows(
     for part in fleet.PARTS:
         if part in parts:
             yield from fleet.rows(part)
+    for part in shared_link.PARTS:
+        if part in parts:
+            yield from shared_link.rows(part)
     if set(parts) & set(live.PARTS):
         yield from live.rows(parts, rest_s)
 
@@ -127,7 +132,7 @@ def against(
         compare.THIS_TREE.compile()
         environment: dict[str, str] = {}
         for part in sorted(parts, key=PARTS.index):
-            if part not in fleet.PARTS and not earlier.has(part):
+            if part not in WITH_OWN_LAB and not earlier.has(part):
                 print(f"{part}: {commit} has no such benchmark", flush=True)
                 continue
             if part in live.PARTS and not environment:

@@ -6,7 +6,8 @@ import os
 import re
 import subprocess
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
@@ -18,6 +19,7 @@ from bench.live import a_home
 from bench.result_row import Row, timed_s
 from bench.waits import LOG_NAME, timeline
 from lab import Lab
+from lab.cib import VM
 from lab.fleet import tiny_guests, unequal_guests
 from lab.system import ENVIRONMENT
 from support.timeline import commands, count_work, read_waits
@@ -49,29 +51,37 @@ class Cost:
 def rows(part: str) -> Iterator[Row]:
     """Measure one round on a new lab. Each step leaves the VMs where the next one needs them."""
     make_guests, aim = PARTS[part]
-    pid = os.getpid()
-    with Lab.up(base=f"fleet-{pid}", owner=pid, fleet=make_guests()) as lab, a_home() as home:
-        lab.enter_network()
-        boot_ids = _read_boot_ids(lab)
-        for node in lab.nodes:  # A new libvirtd is slow to answer these for the first time.
-            lab.run(node, "virsh", "version; nodeinfo; domstats")
-        residents = _list_residents(lab)
+    with a_fleet(make_guests()) as lab, a_home() as home:
+        boot_ids = read_boot_ids(lab)
+        residents = list_residents(lab)
 
-        evacuation = _measure(lab, home, "evacuate", NODE)
+        evacuation = measure(lab, home, "evacuate", NODE)
         _run_vmferry(lab, home, "unstandby", NODE)
-        failback = _measure(lab, home, "failback", NODE)
-        if evacuation.moved != residents or _list_residents(lab) != residents:
+        failback = measure(lab, home, "failback", NODE)
+        if evacuation.moved != residents or list_residents(lab) != residents:
             raise click.ClickException(f"not exactly the VMs of {NODE} have left it and returned")
-        standby_s = _time_standby(lab)
+        standby_s = time_standby(lab)
         yield from _report(f"{part}, evacuate", evacuation, standby_s, aim, has_limits=True)
         yield from _report(f"{part}, failback", failback, standby_s, aim, has_limits=True)
 
-        balance = _measure(lab, home, "balance")
+        balance = measure(lab, home, "balance")
         if _list_sizes(lab, balance.moved) != _list_sizes(lab, residents):
-            standby_s = _time_standby(lab)  # Other VMs need their own reference.
+            standby_s = time_standby(lab)  # Other VMs need their own reference.
         yield from _report(f"{part}, balance", balance, standby_s, aim, has_limits=False)
-        if _read_boot_ids(lab) != boot_ids:
+        if read_boot_ids(lab) != boot_ids:
             raise click.ClickException("a guest has rebooted")
+
+
+@contextmanager
+def a_fleet(guests: Sequence[VM]) -> Iterator[Lab]:
+    """Build a lab with these guests, and wait until they have booted."""
+    pid = os.getpid()
+    with Lab.up(base=f"fleet-{pid}", owner=pid, fleet=guests) as lab:
+        lab.enter_network()
+        lab.wait_guests()
+        for node in lab.nodes:  # A new libvirtd is slow to answer these for the first time.
+            lab.run(node, "virsh", "version; nodeinfo; domstats")
+        yield lab
 
 
 def _report(
@@ -86,9 +96,9 @@ def _report(
     yield Row(name, cost.lines, "lines")
 
 
-def _measure(lab: Lab, home: Path, *words: str) -> Cost:
+def measure(lab: Lab, home: Path, *words: str) -> Cost:
     """Run a command from cold on an idle cluster, and print its timeline."""
-    _wait_idle(lab)
+    wait_idle(lab)
     places, work = lab.cluster.placement(), count_work(lab)
     with timeline(lab, home, " ".join(words)) as log:
         began = time.time()
@@ -120,13 +130,13 @@ def _run_vmferry(lab: Lab, home: Path, *words: str) -> str:
     return output
 
 
-def _time_standby(lab: Lab) -> float:
+def time_standby(lab: Lab) -> float:
     """Empty the node with Pacemaker's own tools, and leave it online."""
-    _wait_idle(lab)
+    wait_idle(lab)
     script = f"crm_standby -N {NODE} -v on && crm_resource --wait"
     argv = lab.members[NODE].command("sh", "-c", script)
     took_s = timed_s(lambda: subprocess.run(argv, env=ENVIRONMENT, cwd="/", check=True))
-    if left := _list_residents(lab):
+    if left := list_residents(lab):
         raise click.ClickException(f"crm_standby has left {', '.join(sorted(left))} on {NODE}")
     lab.run(NODE, "crm_standby", "-N", NODE, "-D")
     return took_s
@@ -141,11 +151,11 @@ def _read_copy_times(lab: Lab) -> Iterator[float]:
             yield at.timestamp() + float(fraction or 0)
 
 
-def _read_boot_ids(lab: Lab) -> dict[str, str]:
+def read_boot_ids(lab: Lab) -> dict[str, str]:
     return {vm: guest.boot_id for vm, guest in lab.wait_guests().items()}
 
 
-def _list_residents(lab: Lab) -> frozenset[str]:
+def list_residents(lab: Lab) -> frozenset[str]:
     return frozenset(vm for vm, node in lab.cluster.placement().items() if node == NODE)
 
 
@@ -153,5 +163,5 @@ def _list_sizes(lab: Lab, vms: frozenset[str]) -> list[int]:
     return sorted(vm.buffer_mib for vm in lab.vms if vm.name in vms)
 
 
-def _wait_idle(lab: Lab) -> None:
+def wait_idle(lab: Lab) -> None:
     lab.wait(lab.cluster.is_idle, PATIENCE_S, "the cluster is idle")

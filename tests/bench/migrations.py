@@ -9,14 +9,13 @@ import json
 import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 from backends.model.migration import TOLERANCE
 from bench.board import VMFERRY, environment
 from bench.result_row import Row
 from lab import Lab
-from lab.pace import dirtying
+from lab.pace import dirtying, limited_links
 from machines.snapshots import start
 
 VM = "app1"
@@ -36,7 +35,7 @@ def forecasts(lab: Lab, home: Path) -> Iterator[Row]:
     ratios = []
     for mbit_per_s, guests in SITES.items():
         for *guest, movers in guests:
-            with dirtying(lab, VM, *guest), _limited(lab, mbit_per_s):
+            with dirtying(lab, VM, *guest), limited_links(lab, mbit_per_s):
                 for mover in movers:
                     target = lab.nodes[lab.nodes.index(lab.where(VM)) - 1]
                     if mover == "h":
@@ -71,20 +70,6 @@ def migrate(home: Path, *words: str) -> tuple[float | None, float]:
     [forecast] = next(each["forecasts"] for each in documents if "forecasts" in each)
     result = next(each["result"] for each in documents if each.get("result"))
     return forecast["expected_s"], result["duration_s"]
-
-
-@contextmanager
-def _limited(lab: Lab, mbit_per_s: int | None) -> Iterator[None]:
-    """By the kernel, where neither libvirt nor vmferry looks."""
-    nodes = lab.nodes if mbit_per_s else ()
-    for node in nodes:
-        limit = f"tbf rate {mbit_per_s}mbit burst 256kb latency 20ms"
-        lab.run(node, *f"tc qdisc add dev eth0 root {limit}".split())
-    try:
-        yield
-    finally:
-        for node in nodes:
-            lab.run(node, "tc", "qdisc", "del", "dev", "eth0", "root")
 
 
 if __name__ == "__main__":

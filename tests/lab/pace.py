@@ -87,6 +87,20 @@ def hurried(lab: Lab) -> Iterator[None]:
 
 
 @contextmanager
+def limited_links(lab: Lab, mbit_per_s: int | None) -> Iterator[None]:
+    """Limit what each node sends. The kernel does that, where neither libvirt nor vmferry looks."""
+    nodes = lab.nodes if mbit_per_s else ()
+    for node in nodes:
+        limit = f"tbf rate {mbit_per_s}mbit burst 256kb latency 20ms"
+        lab.run(node, *f"tc qdisc add dev eth0 root {limit}".split())
+    try:
+        yield
+    finally:
+        for node in nodes:
+            lab.run(node, "tc", "qdisc", "del", "dev", "eth0", "root")
+
+
+@contextmanager
 def restarted_libvirtd(lab: Lab, node: str) -> Iterator[None]:
     """As systemd would. libvirtd 9.0 crashes at times if a guest ends during its copy."""
     with _again_and_again(lambda: lab.members[node].has_libvirtd() or lab.start_libvirtd(node)):
