@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from types import MappingProxyType
 
@@ -13,7 +14,7 @@ from backends.backend import Backend
 from backends.model import findings as doctor
 from backends.model.cluster import Cluster
 from backends.model.commands import constraint_commands, edit_marks, node_commands
-from backends.model.errors import Refused
+from backends.model.errors import Refused, VmferryError
 from backends.model.overview import NO_EDITS, PlanEdits
 from backends.model.plan import Action, Command
 from backends.model.replace import replace
@@ -111,6 +112,12 @@ async def plan_evacuation(
     if staying:
         return with_risks(cluster, await _leave_behind(backend, plan, staying))
     return plan
+
+
+async def simulate_ahead(backend: Backend, node: str) -> None:
+    """Ask the scheduler about the standby, so that `plan_evacuation` finds the answer cached."""
+    with suppress(VmferryError):  # The plan asks again, and reports it.
+        await predict_side_effects(backend, [node_commands.standby(node, on=True)])
 
 
 async def _find_gentler_targets(

@@ -58,6 +58,7 @@ from backends.operations.workflows.evacuation.plan import (
 from backends.operations.workflows.evacuation.preconditions import why_cannot_evacuate
 from backends.operations.workflows.evacuation.prediction import (
     plan_evacuation,
+    simulate_ahead,
     without_harmful_moves,
 )
 from backends.operations.workflows.evacuation.result import describe_remaining, list_unmet
@@ -84,6 +85,9 @@ async def propose_evacuation(
     edits = context.edits if way is EvacuationWay.VM_BY_VM else NO_EDITS
     able = [vm for vm in list_vms_on(backend.cluster, node) if vm.live_migration.possible]
     sampling = asyncio.create_task(sample_guests(backend, able))  # for the forecast, meanwhile
+    simulating = None
+    if context.report is None:  # The scheduler can work while the doctor waits for the nodes.
+        simulating = asyncio.create_task(simulate_ahead(backend, node))
     try:
         context = await with_report(context, awaits_jobs=True)
         plan, shutdown = await asyncio.gather(
@@ -92,7 +96,7 @@ async def propose_evacuation(
         )
         await sampling
     finally:
-        await cancel(sampling)
+        await cancel(sampling, *filter(None, [simulating]))
 
     reserved = why_reserved(require_node(backend.cluster, node))
     warnings = filter(None, (reserved, _why_stay_up(node, shutdown), *shutdown.warnings))
