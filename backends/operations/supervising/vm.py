@@ -48,7 +48,7 @@ from backends.operations.supervising.policy import (
 from backends.operations.supervising.replicas import ReplicaWatch, is_disconnected_anyway
 from backends.operations.supervising.rescue.absence import has_died
 from backends.operations.supervising.rescue.guard import guard_and_abort, guard_copy
-from backends.operations.supervising.rescue.jobs import end_copy
+from backends.operations.supervising.rescue.jobs import NO_DOMAIN, end_copy
 from backends.operations.supervising.rescue.location import finish_arrivals
 from backends.operations.supervising.rescue.recovery import blocking_migration, recover
 
@@ -385,8 +385,9 @@ class SupervisedVM:
         try:
             command = guest_commands.set_downtime(vm.domain or vm.id, source, due_ms)
             await self.run.on_node(command, Stage.FOLLOWING)
-        except CommandFailed:
-            if is_copying():
+        except CommandFailed as error:
+            # libvirt knows that the guest has left before the cluster's state shows it.
+            if is_copying() and NO_DOMAIN not in error.what:
                 raise
 
     async def _check_replicas(self, migration: Migration) -> None:

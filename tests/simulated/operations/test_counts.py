@@ -7,6 +7,7 @@ from collections import Counter
 import pytest
 
 from backends.audit.impact import audit_moves
+from backends.doctor import examine as doctor
 from backends.model.audit import PlannedMoves
 from backends.model.commands.constraint_commands import move
 from backends.operations.checks import measurements
@@ -43,6 +44,27 @@ async def test_the_counts_after_enter_do_not_grow(backend, journal, propose, arg
     await confirm_and_run(proposal)
     counts["writes"] = len(written(backend))
     assert counts <= Counter(dict(zip((*QUESTIONS, "writes"), most, strict=True)))
+
+
+async def test_an_evacuation_asks_the_scheduler_before_the_doctor_has_ended(
+    backend, journal, monkeypatch
+):
+    steps = []
+    simulate_states, examine = backend.simulate_states, doctor.examine
+
+    def simulate_noted(*given):
+        steps.append("scheduler")
+        return simulate_states(*given)
+
+    async def examine_noted(*given):
+        report = await examine(*given)
+        steps.append("report")
+        return report
+
+    backend.simulate_states = simulate_noted
+    monkeypatch.setattr(doctor, "examine", examine_noted)
+    await propose_evacuation(Context(backend, journal), "charlie")
+    assert steps[:2] == ["scheduler", "report"]
 
 
 async def test_the_audit_of_a_plan_asks_for_the_quorum_once(backend):

@@ -189,6 +189,23 @@ async def test_hopeless_migration_is_aborted_and_suggested_pause_works(scene, pr
     await scene.check(TARGET)
 
 
+@pytest.mark.parametrize(
+    ("said", "is_told"), [(f"failed to get domain '{VM}'", False), ("access denied", True)]
+)
+async def test_failure_to_raise_the_pause_is_told_unless_the_guest_has_left(scene, said, is_told):
+    """A copy can end before the cluster's state shows that."""
+
+    async def refuse_pause(command):
+        if "migrate-setmaxdowntime" in command.argv:
+            raise CommandFailed(f"`{command}` exited with 1: error: {said}", where=SOURCE)
+
+    await scene.given(dirty_rate_bytes_per_s=60 * MiB)
+    await scene.plan()
+    scene.backend.writer = HookedWriter(scene.backend.writer, refuse_pause)
+    assert any(said in each.text for each in await scene.run()) is is_told
+    await scene.check(TARGET)
+
+
 @pytest.mark.parametrize("own", [{}, {"migration_downtime": "2000"}])
 async def test_a_small_budget_also_lowers_the_pause(scene, own):
     await scene.given(parameters=own, dirty_rate_bytes_per_s=40 * MiB)
