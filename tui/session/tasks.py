@@ -19,13 +19,13 @@ from tui.session.checklist import list_nodes, list_output, list_vms, with_queue
 from tui.session.power import PowerService
 from tui.session.reboot import RebootService, RebootState
 from tui.session.runner import ActionRunner, RunningAction
+from widgets.bars.graph import KEPT_VALUES
 from widgets.bars.migration import MigrationView, Sample
 from widgets.bars.tasks import Task
 from widgets.base.lines import Span
 from widgets.base.marks import FORECAST_MARKS, GUARDED, Tone
 
 _SAMPLE_S = 0.8
-_KEPT_SAMPLES = 120
 _FEWEST_LINES = 2
 """Of a checklist: what is running, and the count of the others."""
 
@@ -237,7 +237,7 @@ def _add_sample(samples: tuple[Sample, ...], migration: Migration, at: float) ->
     if samples and at - samples[-1].at < _SAMPLE_S:
         return samples
     rates = migration.rate_bytes_per_s, migration.dirty_rate_bytes_per_s
-    return (*samples[1 - _KEPT_SAMPLES :], Sample(at, migration.unsent_bytes, *rates))
+    return (*samples[1 - KEPT_VALUES :], Sample(at, migration.unsent_bytes, *rates))
 
 
 def _describe_migration(

@@ -7,6 +7,8 @@ from collections.abc import Sequence
 _EIGHTHS = " ▁▂▃▄▅▆▇█"
 _SHORTEST_AXIS = 12
 """The seconds that a graph has room for at first. That doubles whenever it is full."""
+KEPT_VALUES = 8 * _SHORTEST_AXIS + 1
+"""So many values fill a graph exactly, so that it scrolls from then on."""
 
 
 def draw_graph(values: Sequence[int | None], top: float, width: int, lines: int) -> list[str]:

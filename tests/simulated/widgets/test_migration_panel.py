@@ -8,6 +8,7 @@ from rich.cells import cell_len
 from backends.analysis.moves.forecast import forecast_copy
 from backends.model.cluster import Migration, Phase
 from backends.model.replace import replace
+from tui.session.tasks import _add_sample
 from widgets.bars.graph import draw_graph
 from widgets.bars.migration import LINES_IN_TROUBLE, TALLEST, MigrationView, Sample
 from widgets.bars.tasks import Task, lay_out_tasks, share_lines
@@ -116,3 +117,13 @@ def test_migrations_share_the_free_lines(migrations, free_lines, heights):
 def test_graph_is_as_high_as_its_values_and_has_gaps_for_unknown_ones():
     assert draw_graph([4, 4, None, 2, 2], top=4, width=12, lines=2) == ["█   ", "█  █"]
     assert draw_graph([], top=0, width=12, lines=1) == [""]
+
+
+@pytest.mark.parametrize("seconds", [100, 200, 15 * 60])
+@pytest.mark.parametrize("width", [12, 37, 200])
+def test_graph_of_a_long_copy_fills_its_width(seconds, width):
+    samples = ()
+    for second in range(seconds):
+        samples = _add_sample(samples, COPY, at=second)
+    rates = [each.rate_bytes_per_s for each in samples]
+    assert draw_graph(rates, GiB, width, lines=1) == ["█" * width]
