@@ -21,6 +21,7 @@ from backends.operations.workflows.adoption.resource import (
 )
 from backends.operations.workflows.adoption.utilization import derive_utilization
 from backends.operations.workflows.fixes.habits import list_peers
+from backends.operations.workflows.fixes.shortcomings import _warn_of_settings
 from backends.pacemaker.agents import KNOWN
 from backends.pacemaker.cib.edits import edited, effective_commands
 from backends.pacemaker.cib.references import plan_removal
@@ -182,3 +183,13 @@ def test_a_definition_is_written_whole_or_not_at_all_and_replaces_nothing(tmp_pa
     assert write(xml) and write(xml) and not write("<other/>")
     assert (path.read_text(), path.stat().st_mode & 0o777) == (xml, 0o600)
     assert [*path.parent.iterdir()] == [path]
+
+
+def test_the_warning_about_tcp_does_not_pass_other_transports_off_as_safe():
+    def warn(transport):
+        setting = resource_commands.set_parameter("vm_a", "migration_transport", transport)
+        return [*_warn_of_settings([setting])]
+
+    (warning,) = warn("tcp")
+    assert "Even with ssh or tls, the guest's memory is sent unencrypted unless" in warning
+    assert warn("ssh") == []

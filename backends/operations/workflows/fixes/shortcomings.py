@@ -233,6 +233,9 @@ def _warn_of_settings(settings: Sequence[Command]) -> Iterator[str]:
     yield from warn_of_pcs(settings)
     for name, value in (pair for each in settings for pair in each.meaning.settings):
         if (name, value) == (TRANSPORT, "tcp"):
-            yield "the tcp transport is not encrypted"
+            yield (
+                "the tcp transport is not encrypted. Even with ssh or tls, the guest's memory is "
+                "sent unencrypted unless migrate_options has --tls, or --p2p --tunnelled"
+            )
         if name == "migrate_options" and "--unsafe" in (value or ""):
             yield "like the other VMs, it gets --unsafe, which disables libvirt's disk safety check"
