@@ -9,6 +9,8 @@ from collections.abc import Iterable
 from backends.analysis.health.events import Event
 from backends.journal.format import Note
 from backends.journal.store import Journal
+from backends.model.commands import guest_commands
+from backends.model.failures import FailedOperation
 from backends.model.replace import replace
 
 OWN = " with vmferry"
@@ -42,3 +44,11 @@ def credit(
     commands = (n.command or "" for n in sent if -_CLOCKS_S <= at - n.at <= RECORDED_WITHIN_S)
     is_own = any(all(word.search(command) for word in words) for command in commands)
     return author.replace(tool[0], OWN) if is_own else author
+
+
+def was_aborted(failed: FailedOperation, sent: Iterable[Note]) -> bool:
+    """Return whether vmferry has cancelled libvirt's job while this `migrate_to` was running."""
+    abort = guest_commands.abort_job(failed.domain or failed.resource, failed.node)
+    first, last = failed.began - _CLOCKS_S, failed.ended + _CLOCKS_S
+    meanwhile = (note for note in sent if first <= note.at <= last)
+    return any((note.node, note.command) == (failed.node, str(abort)) for note in meanwhile)

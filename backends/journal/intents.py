@@ -136,6 +136,8 @@ class RescueIntent(VMIntent, frozen=True, kw_only=True):
     shown: tuple[Constraint, ...] | None = None
     """The constraints that the plan showed, and the only ones to remove. They may also belong to
     the VM's group, or to VMs that it follows. `None` without a plan, and in old journals."""
+    follows_abort: bool = False
+    """Whether the operation had given up the migration from which this recovers the VM."""
 
     @property
     def destination(self) -> str | None:

@@ -149,6 +149,10 @@ def is_denial(error: VmferryError) -> bool:
     return isinstance(error, of_login | NotPermitted | BadConfiguration)
 
 
+class MigrationAborted(WorkflowFailed):
+    """vmferry has given up a migration, and the guest has stayed on its source."""
+
+
 def join_errors(errors: Sequence[VmferryError]) -> VmferryError:
     """One that says what all of these say."""
     if len(texts := dict.fromkeys(error.text for error in errors)) == 1:

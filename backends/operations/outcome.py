@@ -50,6 +50,8 @@ class Outcome(Struct, frozen=True):
     """What its rescue, or the check of its data, has to tell the operator."""
     failed_beside: tuple[str, ...] = ()
     """The other VMs whose migration had failed when this one was guarded."""
+    abort: VmferryError | None = None
+    """Why the supervisor has aborted it."""
 
 
 class Setback(Struct, frozen=True):
@@ -98,7 +100,7 @@ def conclude(setbacks: Sequence[Setback], cluster: Cluster, vms: Collection[str]
     if not isinstance(only, WorkflowFailed):
         return Conclusion(only)  # its kind decides the exit code
     states, causes = _divide_setbacks(setbacks, cluster, vms)
-    said = {each.text for each in states}
+    said = "; ".join(each.text for each in states)
     worded = [_word_cause(each) for each in causes if each.error.text not in said]
     joined = join_errors([*states, *worded[:1]])
     error = _Concluded(joined.what, where=joined.where, fix=joined.fix)

@@ -137,7 +137,7 @@ class QueueService:
             self._runner.refuse(proposal, error)
             return
         vms = tuple(move.vm for move in moves_of(proposal))
-        failed = QUEUE_FAILED if len(vms) > 1 else f"The move of {vms[0]} went wrong"
+        failed = QUEUE_FAILED if len(vms) > 1 else f"The move of {vms[0]} did not go as planned"
         action = RunningAction(vms, proposal.doing, failed, has_goal=True, is_move=True)
         self._runner.track_moves(host or action, proposal)
         if host is not None:

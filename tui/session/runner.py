@@ -50,7 +50,7 @@ from widgets.base.selection import Selection
 GROUP = "acts"
 NO_VM = "Select a VM first."
 NO_NODE = "Select a node first."
-QUEUE_FAILED = "A move in the queue went wrong"
+QUEUE_FAILED = "A move in the queue did not go as planned"
 _LATEST = 4
 _MOST_STATES = 4
 _BUG = "a bug in vmferry has interrupted this"

@@ -18,7 +18,7 @@ from backends.history.timeline.builder import (
 )
 from backends.history.timeline.outages import NOTICED_S
 from backends.history.why.causes import Decisions
-from backends.journal.authorship import credit
+from backends.journal.authorship import credit, was_aborted
 from backends.journal.format import Note
 from backends.journal.store import Journal
 from backends.model.replace import replace
@@ -75,7 +75,17 @@ async def read_events(
     errors = await record.errors([each.failed for each in events.noted if each.failed], vms)
     sent = journal.commands_since(since) if journal is not None else ()
     noted = (_with_author(each.with_error(errors), sent) for each in events.noted)
-    return replace(events, noted=tuple(noted))
+    return replace(events, noted=tuple(_with_abort(each, sent) for each in noted))
+
+
+def _with_abort(event: UngroupedEntry, sent: Sequence[Note]) -> UngroupedEntry:
+    """Reword the failure that Pacemaker records for a migration which vmferry has aborted."""
+    entry, error = event.entry, event.entry.error
+    if entry.kind != "migrate_to-failed" or error is None or not was_aborted(error.operation, sent):
+        return event
+    trip = f"{entry.node} → {entry.target or '?'}"
+    text = f"the migration of {entry.vm} {trip} was aborted with vmferry"
+    return replace(event, entry=replace(entry, severity=Severity.WARNING, text=text, error=None))
 
 
 def _with_author(event: UngroupedEntry, sent: Sequence[Note]) -> UngroupedEntry:

@@ -44,7 +44,10 @@ def _describe_shortfalls(trips: Sequence[Trip]) -> Iterator[str]:
     later = [trip.name for trip in trips if trip.was_live and trip.status is Status.FAILED]
     if later:
         yield f"{some_of(later)} failed afterwards"
-    others = [trip for trip in trips if trip.name not in later]
+    stayed = [trip.name for trip in trips if trip.has_stayed]
+    if stayed:
+        yield f"{some_of(stayed)} did not arrive"
+    others = [trip for trip in trips if trip.name not in (*later, *stayed)]
     for status, wording in _SHORTFALLS.items():
         if names := [trip.name for trip in others if trip.status is status]:
             yield wording.format(some_of(names))

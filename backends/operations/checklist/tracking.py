@@ -10,6 +10,7 @@ from collections.abc import Iterable, Mapping
 
 from msgspec import Struct
 
+from backends.analysis.op_history import failed_migration
 from backends.model.checklist import Item, Status
 from backends.model.cluster import VM, Cluster
 from backends.model.plan import ActionKind
@@ -160,8 +161,9 @@ def _advance_vm(checklist: Checklist, progress: Progress, vm: VM, cluster: Clust
     elif progress.migration and not trip.status.has_ended:
         trip = follow(trip, progress.migration)
     else:
-        has_begun = trip.has_begun or progress.stage in _RESCUING
-        trip = observe_trip(replace(trip, has_begun=has_begun), cluster)
+        # A VM is also put into maintenance mode so that its migration does not begin.
+        has_begun = progress.stage is Stage.ABORTING or failed_migration(vm) is not None
+        trip = observe_trip(replace(trip, has_begun=trip.has_begun or has_begun), cluster)
     return _put_trips(checklist, [trip])
 
 

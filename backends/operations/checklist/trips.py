@@ -21,6 +21,8 @@ class Trip(Item, frozen=True):
     """Whether the operator has confirmed a stop or restart of the guest."""
     has_begun: bool = False
     """Whether its migration was seen to begin."""
+    has_stayed: bool = False
+    """Whether its migration has failed or was aborted, and has left the guest unharmed."""
     was_live: bool = False
     """Whether it has arrived without a restart."""
     result: MigrationResult | None = None
@@ -93,7 +95,8 @@ def close_trip(trip: Trip, cluster: Cluster) -> Trip:
     if vm.node != trip.source or trip.status.has_ended or was_started(trip.calls, vm):
         return arrive(trip, vm, vm.node, None)
     if trip.has_begun:
-        return _with_status(trip, Status.FAILED, f"did not arrive, and {_describe_state(vm)}")
+        text = f"did not arrive, and {_describe_state(vm)}"
+        return _with_status(replace(trip, has_stayed=True), Status.FAILED, text)
     return _with_status(trip, Status.UNDONE, f"still on {vm.node}")
 
 

@@ -78,7 +78,7 @@ class Supervision(Protocol):
     expectations: Expectations
     """What it has foreseen, and is still to come."""
     aborted: set[str]
-    """The VMs whose running migration the operation has aborted."""
+    """The VMs whose latest migration the operation has aborted while it ran."""
     ledger: GuestLedger | None
     """That of the operation's own closing check."""
 

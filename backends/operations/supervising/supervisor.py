@@ -79,6 +79,8 @@ class Supervisor:
         self.caused: set[Action] = set()
         self.expectations = Expectations()
         self.aborted: set[str] = set()
+        self._ended_by_abort: set[str] = set()
+        """Those of them whose migration has been seen to end."""
         self.ledger: GuestLedger | None = None
         self._entries = ExitStack()
         """Keeps the journal entry of the supervision open."""
@@ -216,6 +218,7 @@ class Supervisor:
         """Pass each cluster state to the observers, and begin the steps that it calls for."""
         async with aclosing(ticking(self.run.backend)) as states:
             async for cluster in states:
+                self._forget_old_aborts(cluster)
                 for observer in self._observers:
                     observer(cluster)
                 try:
@@ -226,6 +229,13 @@ class Supervisor:
                 self._begin_due_steps()
                 if time.monotonic() > self._reported_at + REPORTS_EVERY_S:
                     self._report_wait(self.run.cluster)
+
+    def _forget_old_aborts(self, cluster: Cluster) -> None:
+        """Forget the abort of a VM that migrates again, since that may fail by itself."""
+        copying = {each.vm for each in cluster.migrations if each.phase is Phase.COPYING}
+        self.aborted -= self._ended_by_abort & copying
+        self._ended_by_abort -= copying
+        self._ended_by_abort |= {vm for vm in self.aborted if cluster.migration(vm) is None}
 
     def _begin_due_steps(self, endangered: Collection[str] = ()) -> None:
         """Report each supervised VM's progress, and begin the steps it needs now, such as an abort.

@@ -151,7 +151,7 @@ class SupervisedVM:
         if claimant is None or claimant.outcome.done():
             return
         if isinstance(end, MoveOutcome):
-            claimant.outcome.set_result(replace(self._outcome, end=end))
+            claimant.outcome.set_result(replace(self._outcome, end=end, abort=self._find_abort()))
         else:
             claimant.outcome.set_exception(end)
 
@@ -164,6 +164,12 @@ class SupervisedVM:
         if vm is not None and vm.nodes == (abort.target,):
             return [*self._setbacks]  # It has arrived in spite of the abort.
         return [Setback(abort.explanation, {}, is_cause=True), *self._setbacks]
+
+    def _find_abort(self) -> VmferryError | None:
+        """Return why the supervisor has aborted the VM's latest migration, if it has."""
+        if self._last_abort is None or self.id not in self.run.supervisor.aborted:
+            return None
+        return self._last_abort.explanation
 
     def _record_failure(self, error: VmferryError, *, is_claimed: bool) -> None:
         """Keep an error for the move that awaits this VM (`is_claimed`), or else for the
@@ -426,10 +432,11 @@ class SupervisedVM:
         """Clear the blocked VM's failed migration, and keep the error for the final message."""
         if (failed := blocking_migration(vm)) is None:
             return
+        run = self.claiming_run if is_move else self.run
+        # If the copy has succeeded in spite of the abort, something else has failed.
+        abort = None if failed.succeeded else self._find_abort()
         try:
-            error: VmferryError = await recover(
-                self.claiming_run if is_move else self.run, vm, failed
-            )
+            error: VmferryError = await recover(run, vm, failed, abort)
         except VmferryError as raised:
             error = raised
         now = self.run.cluster.vm(vm.id)

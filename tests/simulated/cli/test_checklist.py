@@ -60,7 +60,7 @@ def test_a_failure_shows_its_rescue_and_ticks_off_no_vm_that_stayed(vmferry):
     said = "\n".join(progress_of(ended))
     assert ended.code == 1 and "recovering it" in said, ended.err
     assert re.search("✖ web1 .* did not arrive, and is running on alpha", said)
-    assert "the move of web1 went wrong" in said and "✔ web1" not in said
+    assert "; web1 did not arrive" in said and "✔ web1" not in said
 
 
 def test_a_rolling_reboot_ticks_off_the_node_and_both_ways_of_its_vms(vmferry):

@@ -307,7 +307,7 @@ async def test_the_plan_sets_on_fail_block_in_the_same_confirmation(
         await operator.until_sees("protected by on-fail=block")
         assert not operator.sees("if the migration of web1 fails or takes longer")
         await confirm(operator)
-        await operator.until_sees("went wrong")
+        await operator.until_sees("did not go as planned")
         assert vm_of(operator, "web1").blocks_on_failure
         assert boots(operator) == before
         assert 'on-fail="block"' in writes(operator)[0]

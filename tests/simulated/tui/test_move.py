@@ -257,7 +257,7 @@ async def test_a_failed_move_says_how_the_vm_stands(
         await operator.drag("web1", "bravo")
         await operator.until_sees("d Details")
         await operator.press("enter")
-        await operator.until_sees("went wrong")
+        await operator.until_sees("did not go as planned")
         assert operator.sees("Migration failed. web1 is still running on alpha.")
         assert operator.app.screen is operator.main, "no dialog opens by itself"
 

@@ -144,7 +144,7 @@ async def test_a_failure_stops_the_queue_and_says_so(
         switch_off_protection(operator)  # so they move one by one
         await drop_together(operator, ("vpn", "web1"), "bravo")
         await confirm(operator)
-        await operator.until_sees("A move in the queue went wrong")
+        await operator.until_sees("A move in the queue did not go as planned")
         await operator.press("escape", "t")
         await operator.until_sees("✖ failed")
         assert operator.sees("⊘ left out")

@@ -387,6 +387,7 @@ def test_names_on_disk_stay() -> None:
         *("confirmed", "keep", "way", "evacuees", "commands", "accepted_losses", "terms"),
         *("steps", "undo", "undoes", "undo_until", "removed", "preference", "queued_at"),
         *("fingerprint", "rolling_reboot", "run", "pauses_ms", "earlier", "shown"),
+        "follows_abort",
         *("edits", "before", "after", "domain", "is_running", "autostart", "definition"),
     }
     assert fields(Evacuee) == ["vm", "target", "reboot", "calls", "removed", "preference"]

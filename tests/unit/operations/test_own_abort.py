@@ -24,7 +24,13 @@ async def explain(directory, kind, source, target, outcome):
     assert cluster.vm("web1").node == "alpha"
     entry = journal.create_entry(
         RescueIntent(
-            kind=kind, cluster=cluster.name, vm="web1", source=source, target=target, at=AT
+            kind=kind,
+            cluster=cluster.name,
+            vm="web1",
+            source=source,
+            target=target,
+            at=AT,
+            shown=(),
         )
     )
     entry.note("aborting", "stop copying web1", command="virsh domjobabort web1")

@@ -26,6 +26,11 @@ _LASTS_S = 300.0
 """What an abort leaves in the records is from this much before or after its beginning."""
 
 
+def is_abort(intent: RescueIntent) -> bool:
+    """Return whether this rescue aborts a migration, or cleans up after vmferry's abort."""
+    return intent.kind in _ABORTS or intent.follows_abort
+
+
 def with_own_abort(found: Explanation, journal: Journal, cluster: Cluster) -> Explanation:
     """Correct the explanation of `vmferry why` if this user's journal shows that they aborted the
     VM's migration, or saved its guest from a restart."""
@@ -38,7 +43,7 @@ def with_own_abort(found: Explanation, journal: Journal, cluster: Cluster) -> Ex
     if rescue is None:
         return found
     intent, node = rescue
-    if intent.kind not in _ABORTS:
+    if not is_abort(intent):
         return found if node is None else _mention_rescue(found, intent)
     if event is None or abs(event.at - intent.at) <= _LASTS_S:
         return _explain_abort(found, intent, node)
@@ -79,15 +84,16 @@ def _is_trace_of_rescue(event: Entry, vm: str) -> bool:
 
 
 def _explain_abort(found: Explanation, intent: RescueIntent, node: str | None) -> Explanation:
-    """Return an explanation whose only event is the operator's abort, which left the guest on
-    `node`."""
+    """Return an explanation whose only event is the abort, which left the guest on `node`. One
+    without a plan was vmferry's own decision."""
     what = f"the migration of {intent.vm} to {intent.target}"
+    who = "vmferry" if intent.follows_abort or intent.shown is None else "you"
     if node is None:
-        text = f"you tried to abort {what}, but the journal does not say whether that worked"
+        text = f"{who} tried to abort {what}, but the journal does not say whether that worked"
     elif node == intent.source:
-        text = f"you aborted {what}"
+        text = f"{who} aborted {what}"
     else:
-        text = f"you tried to abort {what}, but it had already arrived"
+        text = f"{who} tried to abort {what}, but it had already arrived"
     told = Entry(
         intent.at, KIND, Severity.NEUTRAL, text, intent.vm, intent.source, target=intent.target
     )

@@ -8,6 +8,7 @@ is.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
 
 from backends.analysis.constraints import find_preference
 from backends.analysis.op_history import failed_migration, runs_on_after_failure
@@ -16,7 +17,7 @@ from backends.journal.intents import SupervisionIntent
 from backends.journal.store import Journal
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind, Operation, VMState
 from backends.model.commands import constraint_commands, edit_marks, node_commands
-from backends.model.errors import Refused, VmferryError, WorkflowFailed
+from backends.model.errors import MigrationAborted, Refused, VmferryError, WorkflowFailed
 from backends.model.failures import cite
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.replace import replace
@@ -53,13 +54,17 @@ def blocking_migration(vm: VM) -> Operation | None:
     return failed_migration(vm) if vm.state is VMState.BLOCKED and not vm.maintenance else None
 
 
-async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
+async def recover(
+    run: Run, vm: VM, failed: Operation, abort: VmferryError | None = None
+) -> WorkflowFailed:
     """Clear a blocked VM's failed migration without restarting its guest. Return the error to show,
-    with the guest's state and one cause. `run`: the run that has moved the VM."""
+    with the guest's state and one cause. `run`: the run that has moved the VM. `abort`: why
+    that run has aborted the migration, which Pacemaker then records as failed."""
     backend, run = run.backend, run.about(vm.id).allowing(())
-    what = _describe_failure(vm, failed)
+    what = abort.what if abort else _describe_failure(vm, failed)
     why = f"`vmferry why {vm.id}` shows the cause"
-    run.say(Stage.GUARDING, f"{what}: recovering it")
+    step = f"recovering {vm.id} from the abort" if abort else f"{what}: recovering it"
+    run.say(Stage.GUARDING, step)
 
     def report_step(progress: Progress) -> None:
         """Pass on a report of the rescue, whose end is not the end of the operation."""
@@ -70,13 +75,16 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
     died = await has_died(backend, vm)
     constraints = list_site_constraints(backend.cluster, vm.id)
     is_anchored = False
+    recover_vm = partial(
+        rescue, steps, vm.id, RescueMode.RECOVER, unasked=True, follows_abort=abort is not None
+    )
 
     async def hand_back() -> None:
         """Make sure that the VM stays where its guest runs, and clear its failure."""
         nonlocal is_anchored
         now = require_vm(backend.cluster, vm.id)
         if not died and _goes_on_with_tied(run, now, failed):
-            await rescue(steps, vm.id, RescueMode.RECOVER, unasked=True, shown=())
+            await recover_vm(shown=())
             return
         may_leave = not (died or is_anchored) and runs_on_after_failure(now) == failed.node
         if may_leave and (anchor := await _choose_anchor(run, now, failed)):
@@ -88,7 +96,7 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
             kept = f"to keep {vm.id} on {failed.node}, vmferry had to {anchor.purpose}"
             run.report(note(vm.id, kept))
             await wait_until_settled(backend, [each.id for each in backend.cluster.vms])
-        await rescue(steps, vm.id, RescueMode.RECOVER, unasked=True)
+        await recover_vm()
 
     try:
         try:
@@ -101,8 +109,9 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
         await wait_until_settled(backend, [vm.id])  # after a failed arrival it may migrate on
     except VmferryError as error:
         if blocking_migration(require_vm(backend.cluster, vm.id)) is not None:
+            end = "was aborted" if abort else "failed"
             return WorkflowFailed(
-                f"{vm.id} stays blocked after its migration failed; {error.text}",
+                f"{vm.id} stays blocked after its migration {end}; {error.text}",
                 fix=f"fix the cause, then `vmferry abort {vm.id}` recovers it",
             )
         if died:
@@ -113,7 +122,8 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
     if blocking_migration(now) is not None:
         return WorkflowFailed(f"{vm.id} is blocked again; its next migration failed too", fix=why)
     what += describe_removed(constraints, backend.cluster, vm.id)
-    return WorkflowFailed(f"{vm.id} keeps running on {now.node}; {what}", fix=why)
+    what = f"{vm.id} keeps running on {now.node}; {what}"
+    return MigrationAborted(what, fix=abort.fix) if abort else WorkflowFailed(what, fix=why)
 
 
 def _goes_on_with_tied(run: Run, vm: VM, failed: Operation) -> bool:

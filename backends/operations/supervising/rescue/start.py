@@ -74,13 +74,15 @@ async def rescue(
     keep: bool = False,
     unasked: bool = False,
     shown: Causes = None,
+    follows_abort: bool = False,
 ) -> None:
     """Use temporary maintenance mode to abort a VM's migration, let it end safely (a guard), or
     recover from its failure. The guest ends on its source or its target, without a restart.
 
     `confirmed`: the VMs whose guests may be stopped by that, or have ended. `keep`: a guard leaves
     the constraints of the VM. `shown`: the constraints that the confirmed plan removes.
-    `unasked`: there was no plan, so those of `list_causes` are removed. Raises `Refused` before
+    `unasked`: there was no plan, so those of `list_causes` are removed. `follows_abort`: this
+    operation has aborted the migration from which the VM is recovered. Raises `Refused` before
     anything was sent; `WorkflowFailed`, with the state of the VM, afterwards.
     """
     backend, run = run.backend, run.about(vm_id)
@@ -88,7 +90,7 @@ async def rescue(
     mode = choose_mode(run.journal, run.cluster, vm, mode)
     if reason := find_objection(backend, vm, mode):
         raise Refused(reason)
-    intent = make_intent(run.cluster, vm, mode)
+    intent = replace(make_intent(run.cluster, vm, mode), follows_abort=follows_abort)
     if Need.JOB in NEEDED[Workflow(mode.value)]:
         await require_job_control(backend, vm, intent.source or "")
     if mode is RescueMode.CUT:

@@ -14,6 +14,7 @@ from backends.analysis.moves.queue import ItemState, Move, QueueItem
 from backends.backend import Backend
 from backends.model.errors import (
     GuestBusy,
+    MigrationAborted,
     MoveRefused,
     Refused,
     Unknown,
@@ -491,4 +492,5 @@ class MoveQueue(QueueControl):
         else:
             self._end_item(vm, ItemState.FAILED, str(error))
         self._error = join_errors([self._error, error]) if self._error else error
-        self.halt(f"the move of {vm} {'was aborted' if vm in self._aborting else 'failed'}")
+        was_aborted = vm in self._aborting or isinstance(error, MigrationAborted)
+        self.halt(f"the move of {vm} {'was aborted' if was_aborted else 'failed'}")

@@ -28,7 +28,7 @@ from backends.journal.format import End
 from backends.journal.intents import MoveIntent
 from backends.model.cluster import VM, Cluster, VMState
 from backends.model.commands.constraint_commands import keep_move
-from backends.model.errors import Refused, WorkflowFailed, join_errors
+from backends.model.errors import MigrationAborted, Refused, WorkflowFailed, join_errors
 from backends.model.plan import ActionKind, Command
 from backends.model.record import Record
 from backends.model.replace import replace
@@ -135,7 +135,7 @@ async def finish_move(ended: EndedMove) -> None:
         if outcome.failure is None and vm.node == intent.target:
             return
         beside = outcome.failed_beside
-        raise outcome.failure or explain_failed_move(ended.before, run.cluster, intent, end, beside)
+        raise outcome.failure or _explain_end(ended, beside)
     run.entry.note(Stage.PROVING, end.value)
     if end is MoveOutcome.BLOCKED:
         # The entry stays open until the VM is recovered, which removes its constraint.
@@ -165,9 +165,20 @@ async def _clear_and_close(ended: EndedMove) -> None:
         raise join_errors([*errors, WorkflowFailed(what, fix=fix)]) from error
     run.entry.close(end.value, closed)
     if end is not expected or vm.node != intent.target:
-        errors.append(explain_failed_move(ended.before, run.cluster, intent, end, ahead))
+        errors.append(_explain_end(ended, ahead))
     if errors:
         raise join_errors(errors)
+
+
+def _explain_end(ended: EndedMove, beside: Sequence[str]) -> WorkflowFailed:
+    """Return the error for a move that has not ended as confirmed. `beside`: other VMs whose
+    migrations have failed."""
+    cluster, intent, outcome = ended.run.cluster, ended.intent, ended.outcome
+    vm, abort = cluster.vm(intent.vm), outcome.abort
+    is_unharmed = outcome.end in (*GUARDED, MoveOutcome.CALLED_OFF)
+    if abort is not None and is_unharmed and vm is not None and vm.node == intent.source:
+        return MigrationAborted(f"{standing_text(vm)}; {abort.what}", fix=abort.fix)
+    return explain_failed_move(ended.before, cluster, intent, outcome.end, beside)
 
 
 def announce_arrival(ended: EndedMove) -> None:

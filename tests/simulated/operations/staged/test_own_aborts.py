@@ -1,0 +1,115 @@
+"""Pacemaker records an abort as a failed `migrate_to`. vmferry does not call its own a failure."""
+
+import asyncio
+import time
+
+import pytest
+
+from backends.history.timeline.builder import UngroupedEntry
+from backends.history.why.attribution import _with_abort
+from backends.history.why.latest import explain_latest
+from backends.model.failures import FailedOperation, OperationError
+from backends.model.migration import MigrationPolicy
+from backends.model.timeline import Entry, Severity
+from backends.operations.checklist.summary import summarize
+from backends.operations.checklist.tracking import advance, close, open_checklist
+from backends.operations.supervising.rescue.mode import RescueMode
+from backends.operations.supervising.rescue.own_abort import with_own_abort
+from support.operations.acts import confirm, planned_move, rescue
+from support.operations.scene import calm
+from support.workflow_helpers import confirm_and_run, failure_of, is_copying
+
+STAYS = "Aborted. web1 is still running on alpha."
+
+
+async def plan_endless_move(backend, journal, vms="web1", *, protect=True):
+    proposal = await planned_move(backend, vms, "bravo", journal, MigrationPolicy(protect=protect))
+    backend.world.guest("web1").dirty_rate_bytes_per_s = 64e12
+    return proposal
+
+
+def list_blame(error, reports):
+    return [text for text in (str(error), *(each.text for each in reports)) if "failed" in text]
+
+
+async def ask_why(backend, journal, since):
+    await asyncio.sleep(30)
+    record = backend.record
+    await record.ready()
+    found = await explain_latest(record, "web1", await record.span(since), journal)
+    return with_own_abort(found, journal, backend.cluster).summary
+
+
+@pytest.mark.parametrize("protect", [True, False])
+async def test_a_copy_that_is_given_up_has_one_cause_and_one_advice(journal, protect):
+    async with calm() as backend:
+        began, reports = backend.cluster.taken_at, []
+        proposal = await plan_endless_move(backend, journal, protect=protect)
+        error = await failure_of(confirm(proposal, reports.append))
+        assert not list_blame(error, reports)
+        assert error.what.count("was aborted after") == 1 and "cancelled" not in error.what
+        assert error.fix.startswith("allow ") and ";" not in error.fix
+        assert error.ending == STAYS
+        why = await ask_why(backend, journal, began)
+        assert why == "vmferry aborted the migration of web1 to bravo"
+
+
+async def test_a_move_that_the_operator_aborts_from_elsewhere_has_not_failed(journal):
+    async with calm() as backend:
+        reports, has_begun = [], asyncio.Event()
+
+        def report(progress):
+            reports.append(progress)
+            if is_copying(progress):
+                has_begun.set()
+
+        proposal = await plan_endless_move(backend, journal)
+        move = asyncio.create_task(failure_of(confirm(proposal, report)))
+        await has_begun.wait()
+        await rescue(backend, "web1", RescueMode.ABORT, journal, reports.append)
+        error = await move
+        assert not list_blame(error, reports)
+        assert error.ending == STAYS
+
+
+async def test_moves_that_wait_behind_an_aborted_one_are_only_not_moved(journal):
+    async with calm() as backend:
+        proposal = await plan_endless_move(
+            backend, journal, ["web1", "dns1", "vpn", "api", "cache"]
+        )
+        checklist = open_checklist(proposal, backend.cluster)
+
+        def report(progress):
+            nonlocal checklist
+            checklist = advance(checklist, progress, backend.cluster)
+
+        error = await failure_of(confirm(proposal, report))
+        summary = summarize(close(checklist, backend.cluster, has_failed=True), 0)
+        assert "; web1 did not arrive; " in summary and summary.endswith("not moved")
+        assert "failed" not in str(error)
+
+
+@pytest.mark.parametrize(
+    ("kind", "node", "ago_s", "is_own"),
+    [
+        ("migrate_to-failed", "alpha", 0, True),
+        ("migrate_to-failed", "alpha", 600, False),
+        ("migrate_to-failed", "charlie", 0, False),
+        ("migrate_to-timed-out", "alpha", 0, False),
+    ],
+)
+async def test_history_tells_an_abort_from_a_failure(journal, kind, node, ago_s, is_own):
+    async with calm() as backend:
+        began = time.time()
+        await failure_of(confirm_and_run(await plan_endless_move(backend, journal)))
+        failed = FailedOperation("web1", "migrate_to", node, began - ago_s, time.time() - ago_s)
+        error = OperationError(failed, "Broken pipe")
+        entry = Entry(
+            failed.began, kind, Severity.BAD, "failed", "web1", node, "bravo", error=error
+        )
+        told = _with_abort(UngroupedEntry(entry, 1), journal.commands_since(began)).entry
+    if is_own:
+        assert told.text == "the migration of web1 alpha → bravo was aborted with vmferry"
+        assert (told.kind, told.severity, told.error) == (kind, Severity.WARNING, None)
+    else:
+        assert told == entry
