@@ -40,8 +40,9 @@ LOADS = {
     "db-10g-converge": Load(1120, 48, 400, "auto-converge", scale=64),
     "db-1g-converge": Load(112, 48, 45, "auto-converge", limit_s=1200, scale=32),
     "hot-10g-converge": Load(1120, 8, 2000, "auto-converge", scale=64),
-    "even-5g-converge": Load(560, 48, 560, "auto-converge", limit_s=420),
+    "even-5g-converge": Load(560, 48, 640, "auto-converge", limit_s=420),  # QEMU sends 635.
     "hot-25g-parallel-converge": Load(2800, 24, 4000, "parallel auto-converge"),
+    "hot-5g-parallel-converge": Load(560, 16, 1600, "parallel auto-converge", scale=32),
     "bursts-10g-converge": Load(1120, 48, 2400, "auto-converge", burst_s=20),
     "sequential-10g-converge": Load(1120, 24, 1500, "auto-converge", is_sequential=True),
     # These never finish.

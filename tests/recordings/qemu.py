@@ -48,7 +48,9 @@ def start_qemu(command: Sequence[str], memory: Path) -> Iterator[Qemu]:
     """Start a QEMU whose memory is a private copy of that file. Its sockets lie next to that."""
     folder = memory.parent
     (folder / "bios").write_bytes(HALT * (1 << 16))
-    backend = f"memory-backend-file,id=ram,size={memory.stat().st_size},mem-path={memory},share=off"
+    # Without `prealloc`, the first write to each page would copy it, and the writer would lag.
+    backend = f"memory-backend-file,id=ram,size={memory.stat().st_size},mem-path={memory}"
+    backend += ",share=off,prealloc=on"
     with ExitStack() as stack:
         monitor, qtest, sink = (
             stack.enter_context(_listen(folder / name)) for name in ("qmp", "qtest", "sink")
