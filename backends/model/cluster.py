@@ -17,6 +17,7 @@ from msgspec import Struct
 
 from backends.model.cluster_shell import ClusterShell
 from backends.model.daemons import Daemons
+from backends.model.migration import DirtyCount
 from backends.model.record import Record
 from backends.model.report import OpenReport
 from backends.model.resources import FailCount, Resource
@@ -390,26 +391,38 @@ class Migration(msgspec.Struct, frozen=True):
     rate_bytes_per_s: int | None = None
     dirty_rate_bytes_per_s: int | None = None
     iteration: int | None = None
-    """The pass over the guest's memory, from 1."""
+    """QEMU's count, from 1. Only the first is sure to be a whole pass; see `pass_number`."""
     downtime_ms: int | None = None
-    """The expected downtime while memory is copied, the real one after the switch-over."""
+    """libvirt's figure, which is no forecast: the limit in the first pass, and then the time that
+    the memory of the last count takes to send."""
     elapsed_s: float | None = None
     eta_s: float | None = None
     deadline_s: float | None = None
     """Time left until migrate_to times out. Without `on-fail=block`, the guest is then rebooted."""
-    pass_bytes: tuple[int, ...] = ()
-    """What each of the last passes has left for the next, the newest last."""
+    counts: tuple[DirtyCount, ...] = ()
+    """The recent ones, the newest last. There is none during the first pass."""
     throttle_percent: int | None = None
     """The share of CPU time that auto-converge takes from the guest."""
     stalled: bool = False
-    """Whether the passes no longer shrink."""
+    """Whether the memory left no longer falls."""
     preparation: Preparation | None = None
     sent_bytes: int | None = None
     """The memory that has been sent in all passes, without empty pages."""
     used_bytes: int | None = None
     """The most of the guest's memory that is not empty, judged by QEMU's resident size."""
     data_rate_bytes_per_s: int | None = None
-    """The rate without its momentary dips, if it has been watched; 0 while it cannot be trusted."""
+    """How fast memory leaves, before any compression and without momentary dips; 0 while that
+    cannot be trusted."""
+
+    @property
+    def pass_number(self) -> int:
+        """The pass over the guest's memory, from 1."""
+        return round(self.counts[-1].passes) if self.counts else self.iteration or 1
+
+    @property
+    def pass_bytes(self) -> tuple[int, ...]:
+        """The memory left at the last three counts, the newest last."""
+        return tuple(each.left_bytes for each in self.counts[-3:])
 
     @property
     def steady_rate_bytes_per_s(self) -> int | None:
@@ -445,14 +458,14 @@ class Migration(msgspec.Struct, frozen=True):
 
     @property
     def percent(self) -> float | None:
-        """How much of the memory in use is copied, 0–100. After the first pass it is what the last
-        whole pass has achieved, so that it does not swing with each."""
+        """How much of the memory in use is copied, 0–100. After the first pass it goes by the last
+        count, so that it does not swing with each pass."""
         if self.phase in (Phase.SWITCHING, Phase.STOPPING):
             return 100.0
         size, unsent = self.size_bytes, self.unsent_bytes
         if not size or unsent is None:
             return None
-        left_bytes = self.pass_bytes[-1] if self.pass_bytes else unsent
+        left_bytes = self.counts[-1].left_bytes if self.counts else unsent
         return 100.0 * max(0.0, min(1.0, 1 - left_bytes / size))
 
 

@@ -15,6 +15,8 @@ QEMU_PAUSE_MS = 300
 DEFAULT_MAX_PAUSE_MS = 500
 LONGEST_PAUSE_MS = 2_000_000
 """QEMU refuses a higher `downtime-limit`."""
+AUTO_CONVERGE = "--auto-converge"
+STRONGEST_THROTTLE_PERCENT = 99
 TOLERANCE = 1.5
 """Most migrations are meant to end within this factor of their figure."""
 USUAL_ROUTE = "%n"
@@ -33,6 +35,17 @@ class MigrationPolicy(Struct, frozen=True):
 
 
 DEFAULT_POLICY = MigrationPolicy()
+
+
+class DirtyCount(Struct, frozen=True):
+    """A moment of a copy at which QEMU has counted the memory that is left."""
+
+    at_s: float
+    """Since the migration began."""
+    left_bytes: int
+    passes: float
+    """The number of the pass that begins here; a fraction within a pass."""
+    throttle_percent: int | None = None
 
 
 class GuestSample(Struct, frozen=True):

@@ -258,7 +258,7 @@ def _forecast(migration: Migration) -> Line:
 
 
 def _no_downtime(vm: VM, migration: Migration) -> str:
-    if not migration.pass_bytes:
+    if not migration.counts:
         return (
             f"the first pass over the memory of {vm.id} is still running, so the required "
             "downtime is not known yet"

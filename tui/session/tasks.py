@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from backends.analysis.health.problems import Assessment
-from backends.analysis.moves.forecast import Forecast, reboots_in_s
+from backends.analysis.moves.forecast import Forecast, describe_reboot
 from backends.analysis.moves.queue import ItemState, QueueState
 from backends.analysis.preconditions import unprotected
 from backends.model.checklist import Item, Status, count_done
@@ -252,8 +252,8 @@ def _describe_migration(
     warnings: list[Span] = []
     if forecast is not None and forecast.bad:
         _, word, tone = FORECAST_MARKS[forecast.kind]
-        if (left_s := reboots_in_s(vm, migration)) is not None:
-            word, tone = f"{word}, REBOOT in {duration_text(left_s)}", Tone.BAD
+        if reboot := describe_reboot(vm, migration):
+            word, tone = f"{word}, {reboot}", Tone.BAD
         warnings.append((word, tone))
         keys.insert(0, ("D", "Force"))
     if migration.throttle_percent:

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from msgspec import Struct
 from textual.content import Content
 
-from backends.analysis.moves.forecast import Forecast
+from backends.analysis.moves.forecast import Forecast, needed_downtime_ms
 from backends.model.cluster import Migration, Phase
 from backends.model.migration import pause_text
 from backends.model.text import (
@@ -119,7 +119,7 @@ def _describe_status(view: MigrationView, *, is_short: bool = False) -> list[Spa
 def _describe_progress(view: MigrationView) -> Span:
     migration = view.migration
     if migration.stalled:
-        return f"pass {migration.iteration}", Tone.STRONG  # A percentage would promise an end.
+        return f"pass {migration.pass_number}", Tone.STRONG  # A percentage would promise an end.
     return percent_text(migration.percent), Tone.STRONG
 
 
@@ -176,13 +176,9 @@ def _find_step(migration: Migration) -> int:
 
 
 def _describe_downtime(view: MigrationView) -> Content:
-    migration = view.migration
-    if not migration.downtime_ms:
-        return Content()
-    if migration.stalled:
-        return _label("downtime needed", pause_text(migration.downtime_ms))
-    label = "expected downtime" if migration.phase is Phase.COPYING else "downtime"
-    return _label(label, pause_text(migration.downtime_ms))
+    """Say what downtime would end a stalled copy. Of any other, only the limit is known."""
+    needed_ms = needed_downtime_ms(view.migration) if view.migration.stalled else None
+    return _label("downtime needed", pause_text(needed_ms)) if needed_ms else Content()
 
 
 def _describe_copy(view: MigrationView) -> Content:
@@ -201,8 +197,8 @@ def _describe_data(view: MigrationView) -> Content:
     if not view.is_copying:
         return _label("left to copy", "0 B" if migration.percent == 100 else UNKNOWN)
     left = bytes_text(migration.unsent_bytes)
-    if (migration.iteration or 1) > 1:
-        return _label(f"left in pass {migration.iteration}", left)
+    if migration.pass_number > 1:
+        return _label(f"left in pass {migration.pass_number}", left)
     return _label("left to copy", f"{left} of {bytes_text(migration.size_bytes)}")
 
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from rich.cells import cell_len
 
-from backends.analysis.moves.forecast import Forecast, reboots_in_s
+from backends.analysis.moves.forecast import Forecast, describe_reboot
 from backends.model.cluster import VM, Migration, UnmanagedDomain, VMState
 from backends.model.migration import Arrival, pause_text
 from backends.model.replace import replace
@@ -347,13 +347,13 @@ def _list_migration_signs(card: Card, migration: Migration) -> list[Span]:
         return [(f" {GUARDED.glyph} {word}", GUARDED.tone) for word in words]
     if mark is None:
         return []
-    left_s = reboots_in_s(card.vm, migration)
-    if left_s is None:
+    reboot = describe_reboot(card.vm, migration)
+    if reboot is None:
         timeout = f"{mark.word}, timeout in {duration_text(migration.deadline_s)}"
         words = [mark.word] if migration.deadline_s is None else [timeout, mark.word]
         return [(f" {mark.glyph} {word}", mark.tone) for word in words]
-    left = duration_text(left_s)
-    words = [f"{mark.word}, REBOOT in {left}", f"REBOOT in {left}", f"REBOOT {left}", left]
+    left = duration_text(migration.deadline_s)
+    words = [f"{mark.word}, {reboot}", reboot, reboot.replace(" in ", " "), left]
     return [(f" {mark.glyph} {word}", Tone.BAD) for word in words]
 
 

@@ -12,8 +12,8 @@ from backends.analysis.constraints import still_moved
 from backends.analysis.health.problems import Assessment, ProblemKind
 from backends.analysis.moves.forecast import (
     Forecast,
+    describe_reboot,
     helpful_downtime_ms,
-    reboots_in_s,
     suggest_speed,
 )
 from backends.analysis.moves.mobility import Mobility
@@ -242,12 +242,11 @@ def _migration(
     yield field("left", f"{left} of {total}")
     yield field("rate", rate_text(migration.rate_bytes_per_s))
     yield field("dirty rate", rate_text(migration.dirty_rate_bytes_per_s))
-    yield field("pass", migration.iteration)
+    yield field("pass", migration.iteration and migration.pass_number)
     if migration.pass_bytes:
-        yield field("after passes", " → ".join(map(bytes_text, migration.pass_bytes)))
+        yield field("last counts", " → ".join(map(bytes_text, migration.pass_bytes)))
     if migration.throttle_percent:
         yield field("throttled", f"{migration.throttle_percent} % of its CPU time")
-    yield field("downtime", _downtime(migration))
     yield field("elapsed", duration_text(migration.elapsed_s))
     time_left = forecast.time_left if forecast is not None else None
     yield field("time", time_left.text if time_left is not None else None)
@@ -259,12 +258,12 @@ def _forecast(
 ) -> Iterator[Content]:
     """Why a copy will not arrive in time, what happens then, and the keys that help."""
     bad, guarded = forecast is not None and forecast.bad, vm.maintenance
-    left_s, barred = reboots_in_s(vm, migration), unprotected(cluster, vm)
+    reboot, barred = describe_reboot(vm, migration), unprotected(cluster, vm)
     if guarded:
         yield styled(f"{GUARDED.glyph} {GUARDED.word}: a timeout will not reboot it", GUARDED.tone)
     if forecast is not None and bad:
-        reboot = f"REBOOT in {duration_text(left_s)}: " if left_s is not None else ""
-        yield styled(f"⚠ {reboot}{forecast.text}", FORECAST_MARKS[forecast.kind].tone)
+        text = f"{reboot}: {forecast.text}" if reboot else forecast.text
+        yield styled(f"⚠ {text}", FORECAST_MARKS[forecast.kind].tone)
         if forecast.at_timeout and not reboot and not guarded:
             yield styled(forecast.at_timeout)
     if migration.phase is Phase.COPYING:
@@ -279,14 +278,6 @@ def _forecast(
         if not guarded and vm.migrate_to_on_fail != "block":
             yield keyed("D", "guard it, so that a timeout cannot restart it")
         yield keyed("a", "abort the migration; the guest stays where it is")
-
-
-def _downtime(migration: Migration) -> str | None:
-    if migration.downtime_ms is None:
-        return None
-    expected = " expected" if migration.phase is Phase.COPYING else ""
-    ms = migration.downtime_ms
-    return f"{ms} ms{expected}" if ms < 1000 else f"{ms / 1000:.1f} s{expected}"
 
 
 def _live(vm: VM, mobility: Mobility) -> Iterator[Content]:

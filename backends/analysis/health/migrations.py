@@ -14,6 +14,7 @@ from backends.analysis.moves.forecast import (
     may_be_late,
     needed_downtime_ms,
     reboots_in_s,
+    throttle_may_help,
 )
 from backends.analysis.preconditions import unprotected
 from backends.model.cluster import VM, Cluster, Migration, Phase
@@ -34,12 +35,12 @@ def judge_migrations(cluster: Cluster) -> Iterator[Problem]:
 
 
 def needs_watching(migration: Migration) -> bool:
-    """Return whether a forecast still lacks libvirt's figures, or a second pass to compare."""
+    """Return whether a forecast still lacks libvirt's figures, or a second count to compare."""
     if migration.phase is not Phase.COPYING or migration.preparation:
         return False
     is_undecided = migration.eta_s is None and not forecast_copy(migration).bad
     lacks_figures = migration.total_bytes is None or migration.data_rate_bytes_per_s == 0
-    return is_undecided and (lacks_figures or len(migration.pass_bytes) == 1)
+    return is_undecided and (lacks_figures or len(migration.counts) == 1)
 
 
 def _judge(cluster: Cluster, vm: VM, migration: Migration) -> tuple[Grade, str] | None:
@@ -47,6 +48,9 @@ def _judge(cluster: Cluster, vm: VM, migration: Migration) -> tuple[Grade, str] 
     if vm.maintenance or is_supervised(cluster, vm):  # it may be late
         return (Grade.WARNING, forecast.text) if forecast.kind is ForecastKind.STALLED else None
     reboot = f"{vm.id} will be REBOOTED in {duration_text(left_s)}"
+    if forecast.bad and left_s is not None and throttle_may_help(vm, migration):
+        may = f"{vm.id} may be REBOOTED in {duration_text(left_s)}"
+        return Grade.WARNING, f"{may} if auto-converge does not slow its guest down enough by then"
     if forecast.bad:
         grade = Grade.WARNING if vm.migrate_to_on_fail == "block" else Grade.ERROR
         its = forecast.text.replace(f"{vm.id}'s ", "its ", 1).replace(f"{vm.id} is ", "it is ", 1)
@@ -55,8 +59,8 @@ def _judge(cluster: Cluster, vm: VM, migration: Migration) -> tuple[Grade, str] 
         # A small resident size makes that unlikely, but the guest may be partly swapped out.
         grade = Grade.ERROR if migration.used_bytes is None else Grade.WARNING
         return grade, f"{reboot} unless much of the memory still to be copied is unused"
-    passes = migration.iteration or 1
-    if left_s is not None and passes >= _SUSPECT_FROM_PASS and needs_watching(migration):
+    passes, is_undecided = migration.pass_number, forecast.kind is ForecastKind.UNKNOWN
+    if left_s is not None and passes >= _SUSPECT_FROM_PASS and is_undecided:
         return Grade.WARNING, f"{reboot} unless its migration finishes (pass {passes})"
     return None
 

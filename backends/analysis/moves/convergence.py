@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 
-from backends.analysis.moves.forecast import SURELY_IN_USE, needed_downtime_ms
+from backends.analysis.moves.forecast import LONGEST_DOWNTIME_MS, SURELY_IN_USE, needed_downtime_ms
 from backends.model.cluster import VM, Migration, Preparation
 from backends.model.migration import (
     DEFAULT_MAX_PAUSE_MS,
@@ -19,44 +19,45 @@ PATIENCE_S = 60.0
 """A copy is given up when it has stalled for this long with the same pause and throttle."""
 RATE_WINDOW_S = 30.0
 """A rate has to hold for this long before a copy is given up for it."""
+_FRESH_START = 0.9
+"""A stall is forgotten once the memory left has fallen to this share. A smaller fall may be chance,
+and only interrupts it."""
 _ABORT_S = 5.0
 _GUARDED_ABORT_S = 15.0
 """Without `on-fail=block`, the VM has to be put into maintenance first."""
-_HOPELESS_RATIO = 20
-"""A guest that dirties memory this many times faster than the copy sends it would have to lose
-more than 95 % of its CPU time for the copy to converge."""
 
 
 class CopyMeter:
-    """Measures one memory copy. `resident_bytes` and `dirty_rate` (bytes per second) come from the
-    plan, because libvirt reports neither during the first pass."""
+    """Measures one memory copy. `resident_bytes` comes from the plan."""
 
-    def __init__(self, vm: VM, resident_bytes: int | None, dirty_rate: float | None = None) -> None:
+    def __init__(self, vm: VM, resident_bytes: int | None) -> None:
         self.stalled_s = 0.0
-        """For how long neither the passes, the pause nor the throttle have improved."""
+        """For how long the copy has stalled with the present pause and throttle."""
         self.is_too_slow = False
         """Whether the copy is unlikely to finish at the best rate of the last `RATE_WINDOW_S`."""
-        self._planned_dirty_rate = dirty_rate
         self._effort: tuple[int, int | None] | None = None
-        self._improved_at_s = 0.0
+        self._stuck_bytes = 0
+        self._seen_at_s = 0.0
         self._rates: deque[tuple[float, int]] = deque()
         self._unsent_bytes = SURELY_IN_USE * min(resident_bytes or 0, vm.memory_bytes or 0)
 
     def take(self, migration: Migration, pause_ms: int) -> None:
         """Update the measurements with a new state. `pause_ms`: the pause that is allowed now."""
         effort, elapsed_s = (pause_ms, migration.throttle_percent), migration.elapsed_s or 0.0
-        if not migration.stalled or effort != self._effort:
-            self._effort, self._improved_at_s = effort, elapsed_s
-        self.stalled_s = elapsed_s - self._improved_at_s
+        left_bytes = migration.counts[-1].left_bytes if migration.counts else 0
+        if effort != self._effort or left_bytes < _FRESH_START * self._stuck_bytes:
+            self.stalled_s = 0.0
+        elif migration.stalled:
+            self.stalled_s += elapsed_s - self._seen_at_s
+        if not self.stalled_s:
+            self._stuck_bytes = left_bytes
+        self._effort, self._seen_at_s = effort, elapsed_s
         rate = self._measure_steady_rate(migration)
-        self.is_too_slow = rate is not None and (
-            cannot_arrive(migration, rate, self._unsent_bytes)
-            or self._is_outpaced(migration, rate, pause_ms)
-        )
+        self.is_too_slow = rate is not None and cannot_arrive(migration, rate, self._unsent_bytes)
 
     def _measure_steady_rate(self, migration: Migration) -> int | None:
         """Return the best rate of the last `RATE_WINDOW_S`, or `None` if less was observed."""
-        now_s, rate, rates = migration.elapsed_s, migration.rate_bytes_per_s, self._rates
+        now_s, rate, rates = migration.elapsed_s, migration.steady_rate_bytes_per_s, self._rates
         if now_s is None or rate is None:
             return None
         then_s, earlier_rate = rates[-1] if rates else (0.0, rate)
@@ -65,18 +66,6 @@ class CopyMeter:
         while len(rates) > 1 and rates[1][0] <= now_s - RATE_WINDOW_S:
             rates.popleft()
         return max(each for _, each in rates) if rates[0][0] <= now_s - RATE_WINDOW_S else None
-
-    def _is_outpaced(self, migration: Migration, rate: int, pause_ms: int) -> bool:
-        """Return whether the guest dirties memory far faster than a long pass sends it.
-
-        Short passes are left to `stalled_s`, since pause and throttle rise with each pass. A pause
-        in which one second of the guest's writes can be sent may still end the copy.
-        """
-        dirty_rate = migration.dirty_rate_bytes_per_s
-        if (migration.iteration or 1) == 1:
-            dirty_rate = round(self._planned_dirty_rate or 0)
-        is_long = (migration.remaining_bytes or 0) > rate * RATE_WINDOW_S > 0
-        return is_long and (dirty_rate or 0) > rate * max(_HOPELESS_RATIO, pause_ms / 1000)
 
 
 def pause_budget_ms(vm: VM, policy: MigrationPolicy) -> int:
@@ -93,7 +82,7 @@ def allowed_pause_ms(vm: VM, migration: Migration, budget_ms: int) -> int:
     """Return the pause that is due now. From the third pass on it rises by the same factor with
     each pass, and at once to the budget when time runs short."""
     first_ms = min(first_pause_ms(vm), budget_ms)
-    step = max(0, (migration.iteration or 1) - 2)
+    step = max(0, migration.pass_number - 2)
     pass_s = (needed_downtime_ms(migration) or 0) / 1000
     spare_s = _spare_s(vm, migration)
     if step >= STEPS or (pass_s and spare_s is not None and spare_s < (STEPS + 1) * pass_s):
@@ -106,9 +95,17 @@ def allowed_pause_ms(vm: VM, migration: Migration, budget_ms: int) -> int:
 def must_abort(vm: VM, migration: Migration, stalled_s: float) -> bool:
     """Return whether the copy has stalled for too long, or is about to time out."""
     spare_s = _spare_s(vm, migration)
-    pass_s = (needed_downtime_ms(migration) or 0) / 1000
-    is_hopeless = stalled_s > max(PATIENCE_S, STEPS * pass_s)
+    is_hopeless = migration.stalled and stalled_s > max(PATIENCE_S, STEPS * _step_s(migration))
     return is_hopeless or (spare_s is not None and spare_s <= 0)
+
+
+def _step_s(migration: Migration) -> float:
+    """Return how long it takes until something else may be tried. The pause rises with each of the
+    first passes, and the throttle with QEMU's counts."""
+    counts = migration.counts
+    if migration.pass_number < STEPS + 2 or len(counts) < 2:
+        return (needed_downtime_ms(migration) or 0) / 1000
+    return counts[-1].at_s - counts[-2].at_s
 
 
 def cannot_arrive(migration: Migration, best_rate: float, unsent_bytes: float) -> bool:
@@ -148,16 +145,17 @@ def explain_abort(migration: Migration, budget_ms: int) -> tuple[str, str]:
             f"check the storage and the migration ports of {target}; {doctor}",
         )
     needed_ms = needed_downtime_ms(migration)
-    if needed_ms is not None and needed_ms > budget_ms:
-        return (
-            f"{what} because it could not converge with {pause_text(budget_ms)} of downtime",
-            f"allow {pause_text(needed_ms)} of downtime with --max-pause {needed_ms}ms",
-        )
+    if migration.stalled and needed_ms is not None and needed_ms > budget_ms:
+        why, needed = f"it could not converge with {pause_text(budget_ms)}", pause_text(needed_ms)
+        fix = f"allow {needed} of downtime with --max-pause {needed_ms}ms"
+        if needed_ms > LONGEST_DOWNTIME_MS:
+            fix = f"it would need {needed}; wait until the guest is less busy, or use a faster link"
+        return f"{what} because {why} of downtime", fix
     rest = ""
     if migration.remaining_bytes is not None and migration.rate_bytes_per_s:
         rate = rate_text(migration.rate_bytes_per_s)
         rest = f", with {bytes_text(migration.remaining_bytes)} left at {rate}"
     return (
         f"{what} because it was unlikely to finish before its timeout{rest}",
-        "more downtime would not help; check the network link, or give migrate_to a longer timeout",
+        "check the network link, or give migrate_to a longer timeout",
     )

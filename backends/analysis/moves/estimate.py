@@ -28,6 +28,7 @@ from backends.analysis.moves.worst_case import (
 )
 from backends.model.cluster import VM
 from backends.model.migration import (
+    AUTO_CONVERGE,
     QEMU_PAUSE_MS,
     Estimate,
     GuestSample,
@@ -37,7 +38,6 @@ from backends.model.migration import (
 from backends.model.replace import replace
 from backends.model.text import bytes_text, rate_text, some_of, span_text
 
-AUTO_CONVERGE = "--auto-converge"
 PARALLEL = "--parallel --parallel-connections 4"
 
 _NEAR = 0.75

@@ -1,8 +1,8 @@
 """How long a running memory copy still takes, whether it will finish before its timeout, and what
 would help. Pure.
 
-Until two passes can be compared, nobody knows how many more will follow. So the time that is given
-until then is only that of the current pass, and says so.
+Until the memory left falls steadily, nobody knows how many passes will follow. So the time that is
+given until then is only a bound, and says so.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from msgspec import Struct
 
 from backends.model.cluster import VM, Cluster, Migration, Phase
 from backends.model.commands import guest_commands
+from backends.model.migration import AUTO_CONVERGE, STRONGEST_THROTTLE_PERCENT
 from backends.model.plan import Command
 from backends.model.record import Life
 from backends.model.replace import replace
@@ -52,9 +53,9 @@ class TimeLeft(Struct, frozen=True):
     least_s: float | None
     """A lower bound for the whole copy, if one is known."""
     most_s: float | None
-    """An upper bound for the current pass. More passes may follow."""
+    """An upper bound for the memory that is left now. The guest may add to it."""
     text: str
-    """Such as `about 0:12 left` or `at most 6:44 left in this pass`."""
+    """Such as `about 0:12 left`, `at least 0:12 left` or `at most 6:44 left in this pass`."""
     short: str
     """The same where there is little room, such as `~0:12 left` or `≤6:44 this pass`."""
 
@@ -92,7 +93,8 @@ def forecast_copy(migration: Migration) -> Forecast:
     if migration.phase is not Phase.COPYING or migration.preparation:
         return Forecast(ForecastKind.UNKNOWN, f"the migration of {vm} has not started copying")
     if migration.stalled:
-        return Forecast(ForecastKind.STALLED, _why_stalled(migration))
+        why = "the guest dirties memory as fast as it is sent"
+        return Forecast(ForecastKind.STALLED, f"{vm}'s migration is not converging: {why}")
     left = estimate_time_left(migration)
     if left is None:
         return Forecast(ForecastKind.UNKNOWN, f"it is not known yet when {vm} will arrive")
@@ -120,6 +122,9 @@ def estimate_time_left(migration: Migration) -> TimeLeft | None:
     if migration.eta_s is not None:
         time = duration_text(max(1, migration.eta_s))
         return TimeLeft(least_s, most_s, f"about {time} left", f"~{time} left")
+    if least_s is not None:
+        time = duration_text(max(1, least_s))
+        return TimeLeft(least_s, most_s, f"at least {time} left", f"≥{time} left")
     if most_s is None:
         return None
     time = duration_text(most_s)
@@ -141,7 +146,7 @@ def _is_late(migration: Migration, deadline_s: float) -> bool:
     if migration.eta_s is not None:
         return migration.eta_s > deadline_s
     pass_s = _rest_of_pass_s(migration) or 0.0
-    if not migration.pass_bytes and migration.used_bytes is None:
+    if not migration.counts and migration.used_bytes is None:
         pass_s *= SURELY_IN_USE
     return pass_s > deadline_s and may_be_late(migration)
 
@@ -154,7 +159,7 @@ def may_be_late(migration: Migration) -> bool:
     elapsed_s = migration.elapsed_s or 0.0
     if remaining is None or deadline_s is None or not rate or elapsed_s < SPEED_IS_KNOWN_AFTER_S:
         return False
-    if not migration.pass_bytes:
+    if not migration.counts:
         # Empty pages cost almost nothing, so what is left can fall faster than bytes are sent.
         rate = max(rate, ((migration.total_bytes or 0) - remaining) / elapsed_s)
     return remaining / rate > deadline_s
@@ -170,10 +175,10 @@ def _describe_timeout(cluster: Cluster, vm: VM, migration: Migration) -> str:
     if vm.maintenance:
         return f"{vm.id} is in maintenance mode, so the timeout will not reboot it."
     if is_supervised(cluster, vm):
-        return f"vmferry aborts it before the timeout, and {vm.id} stays on {migration.source}."
+        return f"If it is too slow, vmferry aborts it, and {vm.id} stays on {migration.source}."
     if vm.migrate_to_on_fail == "block":
-        return f"At the timeout, Pacemaker blocks {vm.id}, and its guest keeps running."
-    return f"At the timeout, Pacemaker reboots {vm.id}, unless you first abort with vmferry."
+        return f"If it times out, Pacemaker blocks {vm.id}, and its guest keeps running."
+    return f"If it times out, Pacemaker reboots {vm.id}. An abort with vmferry prevents that."
 
 
 def reboots_in_s(vm: VM, migration: Migration) -> float | None:
@@ -184,12 +189,28 @@ def reboots_in_s(vm: VM, migration: Migration) -> float | None:
     return migration.deadline_s if copying and not blocks else None
 
 
+def describe_reboot(vm: VM, migration: Migration) -> str | None:
+    """The countdown for a copy in trouble, such as `REBOOT in 0:45`; `None` if it needs none."""
+    if (left_s := reboots_in_s(vm, migration)) is None:
+        return None
+    reboot = "may REBOOT" if throttle_may_help(vm, migration) else "REBOOT"
+    return f"{reboot} in {duration_text(left_s)}"
+
+
+def throttle_may_help(vm: VM, migration: Migration) -> bool:
+    """Whether auto-converge can still slow the guest down further, and that can save the copy. It
+    cannot if the memory that is left already takes too long."""
+    throttle_percent = migration.throttle_percent or 0
+    is_on = throttle_percent > 0 or AUTO_CONVERGE in (vm.settings.migrate_options or "")
+    return is_on and throttle_percent < STRONGEST_THROTTLE_PERCENT and not may_be_late(migration)
+
+
 def needed_downtime_ms(migration: Migration) -> int | None:
     """The downtime that would let the copy end at once: the time that a whole pass takes. `None`
     if that is not known, as in the first pass."""
-    if not migration.pass_bytes or not migration.rate_bytes_per_s:
+    if not migration.counts or not migration.rate_bytes_per_s:
         return None
-    pass_s = migration.pass_bytes[-1] / migration.rate_bytes_per_s
+    pass_s = migration.counts[-1].left_bytes / migration.rate_bytes_per_s
     return math.ceil(1000 * _MARGIN * pass_s / 50) * 50 or None
 
 
@@ -219,14 +240,3 @@ def suggest_speed(vm: VM, migration: Migration) -> Command | None:
             vm.domain or vm.id, migration.source, math.ceil(needed / MiB)
         )
     return None
-
-
-def _why_stalled(migration: Migration) -> str:
-    vm, dirty = migration.vm, migration.dirty_rate_bytes_per_s
-    rate = migration.rate_bytes_per_s or 0
-    if dirty is not None and dirty >= rate:
-        return (
-            f"{vm}'s migration is not converging: the guest dirties {dirty / MiB:.0f} MiB/s, "
-            f"but only {rate / MiB:.0f} MiB/s is being sent"
-        )
-    return f"{vm}'s migration is not converging: each pass has as much to send as the one before"

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections import Counter
 
+from backends.analysis.moves.progress import track_passes
 from backends.analysis.moves.verdict import DEFAULT_TIMEOUT_S
 from backends.clusters.simulated import node_faults, op_history, power_button, scheduler
 from backends.clusters.simulated.op_history import MONITOR, NOT_RUNNING
 from backends.clusters.simulated.precopy import DEFAULT_DOWNTIME_S, PreCopy
-from backends.clusters.simulated.state import Activity, Guest, Stage, State
-from backends.model.cluster import Failure
+from backends.clusters.simulated.state import QEMU, Activity, Guest, Stage, State
+from backends.model.cluster import Failure, Migration, Phase
+from backends.model.migration import AUTO_CONVERGE
 from backends.model.plan import Action, ActionKind
 from backends.pacemaker.xml import number
 
@@ -188,13 +190,15 @@ def _queue(state: State, guest: Guest, activity: Activity) -> None:
         parameters = guest.sent_parameters
         if downtime_ms := number(parameters.get("migration_downtime")):
             guest.downtime_limit_s = downtime_ms / 1000
-        throttles = "--auto-converge" in parameters.get("migrate_options", "")
+        throttles = AUTO_CONVERGE in parameters.get("migrate_options", "")
+        qemu = state.hosts[activity.source].qemu if activity.source else QEMU
         activity.copy = PreCopy(
             guest.memory_bytes,
             0.0 if guest.paused else guest.dirty_rate_bytes_per_s,
             guest.working_set_bytes,
             guest.downtime_limit_s,
             throttle_percent=0 if throttles else None,
+            qemu=tuple(map(int, qemu.split("."))),
         )
         if activity.source is not None:
             op_history.cancel_monitor(guest, activity.source)
@@ -277,10 +281,27 @@ def _send_memory(
     if copy is None or source is None or target is None:
         return False
     link = min(state.hosts[n].bandwidth_bytes_per_s / max(1, links[n]) for n in (source, target))
-    activity.rate_bytes_per_s = min(link, guest.migration_speed_bytes_per_s or link)
+    rate = min(link, guest.migration_speed_bytes_per_s or link)
     copy.dirty_rate_bytes_per_s = 0.0 if guest.paused else guest.dirty_rate_bytes_per_s
     copy.downtime_limit_s = guest.downtime_limit_s
-    copy.advance(seconds, activity.rate_bytes_per_s)
+    copy.advance(seconds, rate)
+    figures = Migration(
+        guest.id,
+        source,
+        target,
+        Phase.SWITCHING if copy.halted else Phase.COPYING,
+        remaining_bytes=round(copy.remaining_bytes),
+        total_bytes=round(copy.total_bytes),
+        rate_bytes_per_s=round(rate),
+        dirty_rate_bytes_per_s=round(copy.counted_bytes_per_s),
+        iteration=copy.iteration,
+        downtime_ms=round(1000 * copy.downtime_s),
+        elapsed_s=state.now - activity.since,
+        throttle_percent=copy.throttle_percent,
+        sent_bytes=round(copy.sent_bytes),
+        used_bytes=round(copy.total_bytes),
+    )
+    activity.progress = track_passes(activity.progress, figures)
     if copy.done:
         guest.downtime_limit_s = DEFAULT_DOWNTIME_S
         guest.completed_job = {

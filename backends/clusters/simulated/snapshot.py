@@ -7,12 +7,10 @@ from collections import Counter
 from collections.abc import Iterator
 from functools import cache, lru_cache
 
-from backends.analysis.moves.progress import judge_passes
 from backends.analysis.moves.ties import merge_ties
 from backends.analysis.moves.verdict import DEFAULT_TIMEOUT_S
 from backends.clusters.simulated import resources
 from backends.clusters.simulated.cib import list_meta_sets
-from backends.clusters.simulated.operations import SETUP_S
 from backends.clusters.simulated.state import (
     HOST_OVERHEAD_BYTES,
     IN_FLIGHT,
@@ -242,7 +240,7 @@ def _hypervisor(host: Host) -> LibvirtStatus:
         return LibvirtStatus(HypervisorState.UNKNOWN, NODE_IS_SILENT, host.lost_at)
     if host.libvirt_down is not None:
         return LibvirtStatus(HypervisorState.DOWN, host.libvirt_down, host.libvirt_since)
-    return _LIBVIRT_UP
+    return _LIBVIRT_UP if host.qemu == QEMU else replace(_LIBVIRT_UP, emulator=host.qemu)
 
 
 def _derive_node_state(host: Host) -> NodeState:
@@ -483,34 +481,9 @@ def migration_of(state: State, guest: Guest) -> Migration | None:
     begun = entry.at if entry is not None and activity.in_flight else None
     elapsed_s = None if begun is None else round(state.now - begun, 2)
     deadline_s = max(0.0, round(activity.left_s, 2)) if copying else None
-    bare = Migration(
-        guest.id,
-        activity.source,
-        activity.target,
-        phase,
-        elapsed_s=elapsed_s,
-        deadline_s=deadline_s,
-    )
-    copy, seen = activity.copy, state.hosts[activity.source].libvirt_down is None
-    if copy is None or not seen or elapsed_s is None or (copying and elapsed_s <= SETUP_S):
-        return bare
-    rate = activity.rate_bytes_per_s
-    migration = Migration(
-        guest.id,
-        activity.source,
-        activity.target,
-        Phase.SWITCHING if copying and copy.halted else phase,
-        remaining_bytes=round(copy.remaining_bytes),
-        total_bytes=round(copy.total_bytes),
-        rate_bytes_per_s=round(rate),
-        dirty_rate_bytes_per_s=round(copy.throttled_bytes_per_s),
-        iteration=copy.iteration,
-        downtime_ms=round(1000 * copy.downtime_s),
-        elapsed_s=elapsed_s,
-        deadline_s=deadline_s,
-        pass_bytes=copy.pass_bytes,
-        throttle_percent=copy.throttle_percent,
-        sent_bytes=round(copy.sent_bytes),
-        used_bytes=round(copy.total_bytes),
-    )
-    return judge_passes(migration)
+    progress = activity.progress
+    if progress is None or elapsed_s is None or state.hosts[activity.source].libvirt_down:
+        progress = Migration(guest.id, activity.source, activity.target, phase)
+    if not copying:
+        progress = replace(progress, phase=phase, stalled=False, eta_s=None)
+    return replace(progress, elapsed_s=elapsed_s, deadline_s=deadline_s)

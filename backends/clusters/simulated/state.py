@@ -19,6 +19,7 @@ from backends.model.cluster import (
     ConstraintKind,
     Failure,
     Fencing,
+    Migration,
     Operation,
     PauseReason,
     StaleSource,
@@ -75,7 +76,8 @@ class Activity(Struct):
     since: float
     left_s: float
     copy: PreCopy | None = None
-    rate_bytes_per_s: float = 0.0
+    progress: Migration | None = None
+    """libvirt's figures of the copy, judged by all the earlier ones."""
     agent_limit_s: float = 0.0
     """How long the agent's stop waits for the guest. A later change of the timeout is too late."""
     is_asked_again: bool = False
@@ -146,6 +148,7 @@ class Host(Struct):
     updates: dict[str, Update] = field(default_factory=dict)
     """By the path of their log. Replaced as a whole, never changed."""
     clock_ahead_s: float = 0.0
+    qemu: str = QEMU
     log_remarks: tuple[str, ...] = ()
     """What the script that reads its logs says besides, such as `denied corosync FILE`."""
 

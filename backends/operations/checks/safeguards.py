@@ -61,8 +61,6 @@ class Safeguard(Struct, frozen=True):
     dependents: tuple[str, ...] = ()
     """The resources that Pacemaker would stop while the VM is blocked."""
     resident_bytes: int | None = None
-    dirty_rate: float | None = None
-    """In bytes per second, as measured for the forecast."""
     obstacle: str | None = None
     """Why it cannot be protected."""
 
@@ -209,7 +207,6 @@ async def derive_safeguards(
             protect=is_wanted and obstacle is None,
             dependents=dependents[vm.id],
             resident_bytes=forecast.resident_bytes,
-            dirty_rate=forecast.dirty_rate_bytes_per_s,
             obstacle=obstacle,
         )
         if terms.policy.tune and vm.id not in denied and vm.settings.migrate_to is not None:

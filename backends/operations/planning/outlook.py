@@ -9,14 +9,13 @@ from msgspec import Struct
 
 from backends.analysis.moves.batches import needs_own_batch
 from backends.analysis.moves.estimate import (
-    AUTO_CONVERGE,
     PARALLEL,
     busy_text,
     estimate_text,
     estimate_total_s,
 )
 from backends.model.cluster import Cluster
-from backends.model.migration import MigrationPolicy, pause_text
+from backends.model.migration import AUTO_CONVERGE, MigrationPolicy, pause_text
 from backends.model.text import some_of
 from backends.operations.checks.migration_risks import list_exposed
 from backends.operations.checks.on_fail_block import with_on_fail_block

@@ -228,10 +228,9 @@ class SupervisedVM:
     def _measure_copy(self, vm: VM, migration: Migration) -> None:
         """Sample the migration's progress, and note whether it has stalled or is too slow."""
         if self._copy is None or self._meter is None:
-            planned = self._safeguard
-            sizes = (planned.resident_bytes, planned.dirty_rate) if planned else (None, None)
+            resident_bytes = self._safeguard.resident_bytes if self._safeguard else None
             self._copy = Copy(migration.source, first_pause_ms(vm))
-            self._meter = CopyMeter(vm, *sizes)
+            self._meter = CopyMeter(vm, resident_bytes)
         self._meter.take(migration, self._copy.pause_ms)
         self._update_copy(stalled_s=self._meter.stalled_s, is_too_slow=self._meter.is_too_slow)
 

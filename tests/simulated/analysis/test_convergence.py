@@ -27,6 +27,9 @@ STEP_S = 0.33
 COPYING = Migration("web1", "alpha", "bravo", Phase.COPYING)
 rates = st.integers(100, 2000).map(lambda n: n * MiB)
 sizes = st.integers(2000, 16384).map(lambda n: n * MiB)
+qemus = st.sampled_from(
+    [{}, *({"qemu": each, "throttle_percent": 0} for each in ((10, 0), (11, 1)))]
+)
 
 
 def states(copy: PreCopy, rate: int, deadline_s: float) -> list[Migration]:
@@ -36,7 +39,6 @@ def states(copy: PreCopy, rate: int, deadline_s: float) -> list[Migration]:
     while not copy.done and elapsed_s < deadline_s and len(seen) < 600:
         copy.advance(STEP_S, rate)
         elapsed_s += STEP_S
-        dirty = copy.dirty_rate_bytes_per_s if copy.iteration > 1 else 0
         phase = Phase.SWITCHING if copy.halted else Phase.COPYING
         left = round(copy.remaining_bytes)
         seen.append(
@@ -46,8 +48,9 @@ def states(copy: PreCopy, rate: int, deadline_s: float) -> list[Migration]:
                 remaining_bytes=left,
                 total_bytes=round(copy.total_bytes),
                 rate_bytes_per_s=rate,
-                dirty_rate_bytes_per_s=round(dirty),
+                dirty_rate_bytes_per_s=round(copy.counted_bytes_per_s),
                 iteration=copy.iteration,
+                sent_bytes=round(copy.sent_bytes),
                 elapsed_s=elapsed_s,
                 downtime_ms=round(1000 * copy.downtime_s),
                 deadline_s=max(0.0, deadline_s - elapsed_s),
@@ -76,11 +79,10 @@ def test_a_hopeless_copy_is_named_by_its_third_iteration_and_not_in_its_first(
 
 
 @settings(deadline=None)
-@given(total=sizes, rate=rates, ratio=st.floats(0.0, 0.7), share=st.floats(0.01, 1.0))
-def test_a_copy_that_arrives_in_time_is_never_given_up(
-    total: int, rate: int, ratio: float, share: float
-) -> None:
-    copy = PreCopy(total, ratio * rate, share * total)
+@given(total=sizes, rate=rates, ratio=st.floats(0.0, 0.7), share=st.floats(0.01, 1.0), qemu=qemus)
+def test_a_copy_that_arrives_in_time_is_never_given_up(total, rate, ratio, share, qemu) -> None:
+    assume(ratio < 0.5 or not qemu)  # No trend foresees a throttle.
+    copy = PreCopy(total, ratio * rate, share * total, **qemu)
     needed_s = duration_s(replace(copy), rate)
     assert needed_s is not None
     said = chances(states(copy, rate, needed_s + 2))
@@ -100,16 +102,15 @@ def test_a_copy_that_comes_too_late_is_said_to_before_the_timeout_strikes(
     assert said[-1][1] in (ForecastKind.LATE, ForecastKind.STALLED)
 
 
-def at(iteration: int, left_mib: int, dirty_mib: int | None = None, **more: float) -> Migration:
+def at(iteration: int, left_mib: int, elapsed_s: float | None = None, **more) -> Migration:
     return replace(
         COPYING,
         iteration=iteration,
         remaining_bytes=left_mib * MiB,
         rate_bytes_per_s=100 * MiB,
-        dirty_rate_bytes_per_s=None if dirty_mib is None else dirty_mib * MiB,
-        elapsed_s=more.get("elapsed_s"),
+        elapsed_s=elapsed_s,
         total_bytes=40_000 * MiB,
-        deadline_s=more.get("deadline_s"),
+        **more,
     )
 
 
@@ -121,27 +122,27 @@ def kind(*migrations: Migration) -> ForecastKind:
     return forecast_copy(folded(*migrations)).kind
 
 
-def test_passes_that_do_not_shrink_count_more_than_a_low_dirty_rate() -> None:
-    seen = (at(1, 4000, 0), at(2, 900, 60), at(2, 300, 60), at(3, 880, 70), at(3, 10, 70))
+def test_a_copy_whose_passes_do_not_shrink_has_stalled() -> None:
+    seen = (at(1, 4000, 0), at(2, 900, 40), at(2, 30, 48), at(3, 890, 49), at(3, 10, 58))
     tracked = list(accumulate(seen, track_passes))
     assert {each.eta_s for each in tracked} == {None}
-    assert [round(each.percent, 2) for each in tracked] == [90, 97.75, 97.75, 97.8, 97.8]
+    assert [round(each.percent, 2) for each in tracked] == [90, 97.75, 97.75, 97.78, 97.78]
     assert kind(*seen) is ForecastKind.STALLED
     assert progress_text(replace(tracked[-1], throttle_percent=30)) == (
-        "pass 3, stuck at 880 MiB, throttled 30 %, not converging"
+        "pass 3, stuck at 890 MiB, throttled 30 %, not converging"
     )
 
 
 def test_passes_that_shrink_give_a_time_to_go() -> None:
-    assert folded(at(1, 4000), at(2, 800), at(3, 400)).eta_s == 8
+    assert folded(at(1, 4000, 0), at(2, 800, 40), at(3, 400, 48)).eta_s == 7.7
 
 
 def test_the_first_pass_knows_no_dirty_rate() -> None:
-    assert folded(at(1, 4000, 0)).dirty_rate_bytes_per_s is None
+    assert folded(at(1, 4000, dirty_rate_bytes_per_s=0)).dirty_rate_bytes_per_s is None
 
 
 def test_what_fits_into_the_downtime_is_not_stalled() -> None:
-    assert kind(at(1, 4000), at(2, 20, 500)) is not ForecastKind.STALLED
+    assert kind(at(1, 4000, 0), at(2, 20, 40), at(3, 20, 41)) is not ForecastKind.STALLED
 
 
 def test_unknown_is_said_as_unknown() -> None:
@@ -166,7 +167,9 @@ def test_another_migration_has_passes_of_its_own() -> None:
 
 def test_the_help_is_the_downtime_that_a_whole_pass_needs_or_a_higher_limit() -> None:
     vm = VM("web1", VMState.MIGRATING, domain="web1-guest", node="alpha")
-    migration = folded(at(1, 4000), at(2, 500, 200), at(2, 100, 200, deadline_s=50))
+    migration = folded(
+        at(1, 4000), at(2, 500), at(2, 100, deadline_s=50, dirty_rate_bytes_per_s=200 * MiB)
+    )
     assert needed_downtime_ms(migration) == 6000
     assert suggest_speed(vm, migration) is None
     capped = replace(vm, migration_speed_bytes_per_s=100 * MiB)

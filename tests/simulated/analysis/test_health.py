@@ -112,9 +112,7 @@ def test_a_stalled_migration_is_an_error_unless_its_guest_is_protected(settings,
 
 
 def test_a_migration_first_seen_in_a_late_pass_is_not_fine() -> None:
-    migration = Migration(
-        "web1", "alpha", "bravo", Phase.COPYING, iteration=9, pass_bytes=(1,), deadline_s=20
-    )
+    migration = Migration("web1", "alpha", "bravo", Phase.COPYING, iteration=9, deadline_s=20)
     cluster = replace(WELL, vms=(replace(vm(), migrate_to_on_fail=None),), migrations=(migration,))
     assert "web1 will be REBOOTED in 0:20 unless" in health(cluster).worst.text
 

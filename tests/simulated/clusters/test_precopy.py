@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 
 from backends.clusters.simulated.precopy import PreCopy
 from support.precopy import LONGEST_S, duration_s
+from support.recordings import read_recording
 
 MiB = 1 << 20
 rates = st.integers(1, 4000).map(lambda n: n * MiB)
@@ -68,3 +69,24 @@ def test_the_guest_is_halted_no_longer_than_allowed(
 def test_a_guest_that_dirties_nothing_is_sent_once() -> None:
     copy = PreCopy(1000 * MiB, 0.0, 0.0)
     assert duration_s(copy, 100 * MiB) == pytest.approx(10.0)
+
+
+@pytest.mark.parametrize(
+    "name", ["db-10g-7.2", "db-10g-converge-10.0", "db-10g-converge-11.1", "db-1g-converge-10.0"]
+)
+def test_the_model_counts_as_the_real_qemu_does(name) -> None:
+    """Halfway between the end of the first pass and the end of the copy."""
+    real = read_recording(name)
+    figures = [each for each in real.job_stats() if each["memory_iteration"] > 1]
+    first, halfway = figures[0], figures[len(figures) // 2]
+    rate = first["data_total"] / (first["time_elapsed"] / 1000)
+    copy = PreCopy(
+        first["data_total"],
+        first["memory_dirty_rate"] * 4096 or real.writes_mib_per_s * MiB * 0.7,
+        first["data_total"],
+        throttle_percent=0 if real.options else None,
+        qemu=tuple(map(int, real.qemu.split("."))),
+    )
+    copy.advance(halfway["time_elapsed"] / 1000, rate)
+    assert copy.iteration == pytest.approx(halfway["memory_iteration"], rel=0.1)
+    assert 1000 * copy.downtime_s == pytest.approx(halfway["downtime"], rel=0.3)

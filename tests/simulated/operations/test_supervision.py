@@ -331,3 +331,18 @@ async def test_an_abort_is_repeated_until_the_copy_has_ended(scene, error, prote
     assert "was aborted" in str(await failure_of(confirm(scene.proposal, split_replicas)))
     assert len(lost) == 2
     await scene.check(SOURCE)
+
+
+@pytest.mark.parametrize("qemu", ["7.2.22", "10.0.3", "11.1.0"])
+async def test_a_copy_that_falls_slowly_is_left_to_finish(scene, qemu):
+    """Its first pass takes minutes, and so QEMU 10.0 counts many iterations in the second."""
+    await scene.given(parameters={"migrate_options": "--auto-converge"}, migrate_to_timeout_s=3600)
+    for host in scene.backend.world.state.hosts.values():
+        host.qemu, host.bandwidth_bytes_per_s = qemu, 10 * MiB
+    scene.guest.dirty_rate_bytes_per_s = 4 * MiB
+    scene.guest.working_set_bytes = scene.guest.memory_bytes
+    await scene.plan()
+    copies = [each.migration for each in await scene.run() if each.migration]
+    assert not any(each.stalled for each in copies)
+    assert (max(each.iteration or 0 for each in copies) > 12) == qemu.startswith("10.")
+    await scene.check(TARGET)

@@ -76,7 +76,7 @@ async def test_the_time_left_fits_beside_a_long_name(journal):
 async def test_a_stalled_migration_shows_its_rates_and_what_will_happen(journal):
     async with at_the_app(SimulatedBackend(4, 24, 1, 0, "stubborn"), journal) as operator:
         await operator.until(lambda: matches(operator, "copy rate .* dirty rate"), "both rates")
-        assert operator.sees("At the timeout, Pacemaker reboots web1")
+        assert operator.sees("If it times out, Pacemaker reboots web1")
         assert operator.backend.cluster.migration("web1").stalled
 
 

@@ -7,6 +7,7 @@ from rich.cells import cell_len
 
 from backends.analysis.moves.forecast import forecast_copy
 from backends.model.cluster import Migration, Phase
+from backends.model.migration import DirtyCount
 from backends.model.replace import replace
 from tui.session.tasks import _add_sample
 from widgets.bars.graph import draw_graph
@@ -29,9 +30,13 @@ COPY = Migration(
     deadline_s=234,
 )
 STALLED = replace(
-    COPY, iteration=4, pass_bytes=(3 * GiB,) * 3, dirty_rate_bytes_per_s=2 * GiB, stalled=True
+    COPY,
+    iteration=4,
+    counts=(DirtyCount(30, 3 * GiB, 4),),
+    dirty_rate_bytes_per_s=2 * GiB,
+    stalled=True,
 )
-AT_TIMEOUT = "vmferry aborts it before the timeout, and web1 stays on alpha."
+AT_TIMEOUT = "If it is too slow, vmferry aborts it, and web1 stays on alpha."
 
 
 def make_task(migration, height=1):
@@ -69,11 +74,12 @@ def test_migration_takes_exactly_the_lines_that_it_is_given(migration, width):
 
 
 @pytest.mark.parametrize("height", range(3, TALLEST + 1))
-def test_panel_shows_route_phase_figures_time_and_downtime(height):
+def test_panel_shows_route_phase_figures_and_time_but_no_guess_at_the_downtime(height):
     text = "\n".join(draw(COPY, 78, height))
     steps = "✔ prepare  ● copy  ○ switch over  ○ clean up"
-    for fact in ("alpha ▇", "▁ bravo", "75%", steps, "2 GiB of 8 GiB", "1 GiB/s", "0:03", "300 ms"):
+    for fact in ("alpha ▇", "▁ bravo", "75%", steps, "2 GiB of 8 GiB", "1 GiB/s", "0:03"):
         assert fact in text
+    assert "downtime" not in text
     assert any(block in text for block in "▂▃▄▅▆"), "the recent history"
     assert AT_TIMEOUT not in text
 
@@ -83,6 +89,7 @@ def test_stalled_copy_shows_both_rates_and_what_happens_at_the_timeout(height):
     lines = draw(STALLED, 78, height)
     assert any("copy rate 1 GiB/s" in line and "dirty rate 2 GiB/s" in line for line in lines)
     assert any(AT_TIMEOUT in line for line in lines)
+    assert height == LINES_IN_TROUBLE or any("downtime needed 3.6 s" in line for line in lines)
 
 
 @pytest.mark.parametrize(

@@ -9,18 +9,16 @@ KiB, MiB = 1 << 10, 1 << 20
 
 
 @pytest.mark.parametrize(
-    ("rates", "dirty_rate", "resident_mib", "given_up_at_s"),
+    ("rates", "resident_mib", "given_up_at_s"),
     [
-        pytest.param([120 * KiB] * 60, 4 * MiB, 100, 30, id="far below the dirty rate"),
-        pytest.param([120 * KiB] * 60, None, 256, 30, id="too late for the timeout"),
-        pytest.param([120 * KiB] * 60, 8 * KiB, 100, None, id="idle guest"),
-        pytest.param([MiB] * 60, 4 * MiB, 100, None, id="within reach of auto-converge"),
-        pytest.param([120 * KiB] * 25 + [8 * MiB] * 9, 4 * MiB, 100, None, id="short dip"),
+        pytest.param([120 * KiB] * 60, 256, 30, id="too late for the timeout"),
+        pytest.param([120 * KiB] * 60, 100, None, id="mostly empty"),
+        pytest.param([120 * KiB] * 25 + [8 * MiB] * 9, 256, None, id="short dip"),
     ],
 )
-def test_only_a_hopeless_first_pass_is_too_slow(rates, dirty_rate, resident_mib, given_up_at_s):
+def test_only_a_hopeless_first_pass_is_too_slow(rates, resident_mib, given_up_at_s):
     vm = VM("web1", state=VMState.RUNNING, memory_bytes=256 * MiB)
-    meter, first_s = CopyMeter(vm, resident_mib * MiB, dirty_rate), None
+    meter, first_s = CopyMeter(vm, resident_mib * MiB), None
     for second, rate in enumerate(rates):
         migration = Migration(
             "web1",

@@ -133,7 +133,7 @@ def test_a_guest_that_sends_more_than_was_resident_may_have_all_the_rest_in_use(
 @pytest.mark.parametrize(
     ("settings", "life", "told"),
     [
-        ({"migrate_to_on_fail": "block"}, Life.RUNNING, "vmferry aborts it"),
+        ({"migrate_to_on_fail": "block"}, Life.RUNNING, "too slow, vmferry aborts it"),
         ({"migrate_to_on_fail": "block"}, Life.ABANDONED, "Pacemaker blocks web1"),
         ({"migrate_to_on_fail": None}, Life.ABANDONED, "Pacemaker reboots web1"),
         ({"maintenance": True}, Life.RUNNING, "will not reboot it"),

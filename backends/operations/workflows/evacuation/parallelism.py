@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from backends.analysis.moves.estimate import (
-    AUTO_CONVERGE,
     estimate_total_s,
     fit_options,
     fit_timeout_s,
 )
 from backends.model.cluster import VM
-from backends.model.migration import Estimate
+from backends.model.migration import AUTO_CONVERGE, Estimate
 from backends.operations.checks.measurements import estimate_migrations
 from backends.operations.planning.proposal import Context
 from backends.operations.states import require_vm
