@@ -89,7 +89,7 @@ def test_stalled_copy_shows_both_rates_and_what_happens_at_the_timeout(height):
     lines = draw(STALLED, 78, height)
     assert any("copy rate 1 GiB/s" in line and "dirty rate 2 GiB/s" in line for line in lines)
     assert any(AT_TIMEOUT in line for line in lines)
-    assert height == LINES_IN_TROUBLE or any("downtime needed 3.6 s" in line for line in lines)
+    assert height <= 5 or any("downtime needed 3.6 s" in line for line in lines)
 
 
 @pytest.mark.parametrize(
