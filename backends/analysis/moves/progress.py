@@ -25,6 +25,8 @@ _FALLS = 0.02
 _FALLS_CLEARLY = 0.1
 """How fast the memory left falls, as a share of the rate. Over a short span, or for a time to the
 end, only a clear fall counts."""
+_FALLS_FAST = 0.3
+"""A rising throttle would shorten any slower fall by too much to foresee its end."""
 _STEADY = 2.0
 """A trend gives a time to the end if both spans agree within this factor."""
 _SMOOTHING_S = 2.0
@@ -127,8 +129,8 @@ def _judge_trend(migration: Migration) -> Migration:
     if trend < _FALLS * rate and latest < _FALLS_CLEARLY * rate:
         return replace(unjudged, stalled=True)
     is_throttle_rising = counts[0].throttle_percent != migration.throttle_percent
-    is_steady = trend / _STEADY <= latest <= trend * _STEADY and not is_throttle_rising
-    if not is_steady or trend < _FALLS_CLEARLY * rate:
+    is_steady = trend / _STEADY <= latest <= trend * _STEADY
+    if not is_steady or trend < (_FALLS_FAST if is_throttle_rising else _FALLS_CLEARLY) * rate:
         return unjudged
     end_s = last.at_s + (last.left_bytes - last_pass_bytes) / trend + QEMU_PAUSE_MS / 1000
     return replace(unjudged, eta_s=round(max(rest_s, end_s - (migration.elapsed_s or 0.0)), 1))
