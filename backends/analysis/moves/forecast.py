@@ -178,7 +178,7 @@ def _describe_timeout(cluster: Cluster, vm: VM, migration: Migration) -> str:
         return f"If it is too slow, vmferry aborts it, and {vm.id} stays on {migration.source}."
     if vm.migrate_to_on_fail == "block":
         return f"If it times out, Pacemaker blocks {vm.id}, and its guest keeps running."
-    return f"If it times out, Pacemaker reboots {vm.id}. An abort with vmferry prevents that."
+    return f"If it times out, Pacemaker reboots {vm.id}. Abort with vmferry before that."
 
 
 def reboots_in_s(vm: VM, migration: Migration) -> float | None:
