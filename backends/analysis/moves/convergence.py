@@ -145,7 +145,8 @@ def explain_abort(migration: Migration, budget_ms: int) -> tuple[str, str]:
             f"check the storage and the migration ports of {target}; {doctor}",
         )
     needed_ms = needed_downtime_ms(migration)
-    if migration.stalled and needed_ms is not None and needed_ms > budget_ms:
+    has_no_end = len(migration.counts) > 1 and migration.eta_s is None
+    if has_no_end and needed_ms is not None and needed_ms > budget_ms:
         why, needed = f"it could not converge with {pause_text(budget_ms)}", pause_text(needed_ms)
         fix = f"allow {needed} of downtime with --max-pause {needed_ms}ms"
         if needed_ms > LONGEST_DOWNTIME_MS:

@@ -147,7 +147,7 @@ def test_the_pause_rises_although_qemu_stays_in_its_second_iteration():
     assert (last.iteration, allowed_pause_ms(vm, last, 40_000)) == (2, 40_000)
 
 
-def test_only_a_stalled_copy_is_advised_a_pause_and_only_a_bearable_one():
+def test_only_a_copy_without_an_end_is_advised_a_pause_and_only_a_bearable_one():
     def advise(name, timeout_s):
         return explain_abort(find_abort(name, timeout_s), 500)[1]
 
