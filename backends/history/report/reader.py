@@ -12,7 +12,6 @@ from collections.abc import Mapping
 from contextlib import suppress
 from functools import cache
 from itertools import groupby
-from json import detect_encoding
 from operator import attrgetter
 from pathlib import Path
 
@@ -20,22 +19,20 @@ import msgspec
 
 from backends.history.inputs.pe_files import PeFile, by_date, expand
 from backends.history.inputs.transition import NEAR_S
-from backends.history.report import contents
+from backends.history.report import cibs, contents
 from backends.history.report.contents import Manifest, ReportContents
 from backends.history.report.files import File, Files
 from backends.model.errors import BadAnswer, BadConfiguration
 from backends.model.replace import replace
 from backends.model.text import bytes_text
-from backends.pacemaker.xml import LIMIT_BYTES, parse
+from backends.pacemaker.xml import LIMIT_BYTES
 
 MOST_KEPT_BYTES = 1 << 30
 MOST_LOG_BYTES = 16 << 20
 MOST_BYTES_OF_LOGS = 128 << 20
-_MOST_TAGS = 1_000_000
 _MOST_DAMAGE = 20
 _CHECKED = 100
 """So many inputs of each node are opened to see whether their files have kept their dates."""
-_DAY_S = 86_400
 
 _INPUT = re.compile(r"(?:/(\w[\w.-]*))?/pengine/(pe-(?:input|warn|error)-\d{1,10}\.bz2)\Z")
 _OF_NODE = re.compile(r"/(\w[\w.-]*)/(?:cib\.xml(?:\.live)?|vmferry-[\w-]+\.txt)\Z")
@@ -46,9 +43,6 @@ _LOG = re.compile(
     r"|(?:var/log/)?(?:messages|syslog|pacemaker\.log)|corosync\.log|journal\w*\.log"
     r"|[\w.-]+\.extract\.txt|(?:ha|cluster)-log\.txt|vmferry-[\w-]+\.txt)\Z"
 )
-_NUMBER = re.compile(rb'\s(admin_epoch|epoch|num_updates|execution-date)="(\d{1,11})"')
-_LAST_CHANGE = re.compile(rb'last-rc-change="(\d{1,11})"')
-_VERSION = (b"admin_epoch", b"epoch", b"num_updates")
 
 
 def read_report(path: Path) -> ReportContents:
@@ -117,7 +111,7 @@ class _Reader:
             self._left_for_logs -= len(file.data)
         elif not file.name or file.name.endswith(_CIB):
             try:
-                self.cibs.append(replace(file, data=_clean_cib(file)))
+                self.cibs.append(replace(file, data=cibs.clean(file)))
             except BadAnswer as error:
                 self.damage.append(f"{_label(file)} {error.what}")
 
@@ -134,11 +128,11 @@ class _Reader:
 
     def _find_end(self, inputs: Mapping[PeFile, bytes]) -> tuple[bytes, float]:
         """Return the last known CIB, and the time up to which it is known to be true."""
-        best = max(self.cibs, key=_rank, default=None)
-        if best is None or not _has_status(best.data):
+        best = max(self.cibs, key=cibs.rank, default=None)
+        if best is None or not cibs.has_status(best.data):
             for file in reversed(by_date(inputs)[-_CHECKED:]):
                 with suppress(BadAnswer):
-                    cib = _clean_cib(File("", file.at, expand(inputs[file], file.name)))
+                    cib = cibs.clean(File("", file.at, expand(inputs[file], file.name)))
                     what = "the report has no CIB with a status, so it ends with the last input"
                     self.damage.append(f"{what}, {file.name} of {file.node}")
                     return cib, file.at
@@ -146,13 +140,20 @@ class _Reader:
             why = f": {self.damage[0]}" if self.damage else ""
             fix = "give a crm_report or sos archive, its unpacked folder, a CIB or a pe-*.bz2 file"
             raise BadConfiguration(f"no CIB was found in {self.path}{why}", fix=fix)
-        at = _true_date(best.at, _numbers(best.data))
-        if self.path.is_dir() and inputs and inputs.keys().isdisjoint(self.inputs):
-            # The folder may have been copied without its dates, long after it was collected.
-            changes = map(float, _LAST_CHANGE.findall(best.data))
-            last = max(*changes, *(file.at for file in inputs), 0.0)
-            at = at if at < last + _DAY_S else last + 1
-        return best.data, max([at, *(file.at for file in inputs)])
+        return best.data, self._date_end(best, inputs)
+
+    def _date_end(self, cib: File, inputs: Mapping[PeFile, bytes]) -> float:
+        """The date of the CIB's file says when it was collected, unless the file was copied."""
+        last = max([cibs.last_time(cib.data), *(file.at for file in inputs)])
+        if not cib.name and not last:
+            self.damage.append("the CIB contains no date, so the date of its file is used")
+        if not cib.name or not last:
+            return last or cib.at
+        dates = [file.at for file in (*self.inputs, *self.logs, *self.cibs)]
+        # In a folder that was copied without its dates, no file is as old as the last event.
+        if self.path.is_dir() and not min(dates) - NEAR_S < last <= cib.at:
+            return last + 1
+        return max([_true_date(cib.at, cibs.numbers(cib.data)), *(file.at for file in inputs)])
 
     def _logs_by_node(self) -> dict[str, dict[str, bytes]]:
         tops = {key.partition("/sos_commands/")[0]: n for key, n in self.node_folders.items()}
@@ -177,46 +178,10 @@ def _label(file: File) -> str:
     return re.sub(r"[^\w./-]", "?", name) or "the file"
 
 
-def _clean_cib(file: File) -> bytes:
-    """Return the CIB in UTF-8, without any prompt or declaration around it. Raises `BadAnswer`."""
-    if not file.is_whole or file.data.count(b"<") > _MOST_TAGS:
-        raise BadAnswer("is too large for a CIB")
-    try:
-        data = file.data.decode(detect_encoding(file.data)).encode()
-    except UnicodeError:
-        data = file.data.decode("cp1252", errors="replace").encode()
-    start, end = re.search(rb"<cib\s", data), data.rfind(b"</cib>")
-    if start is None:
-        raise BadAnswer("is in another format")
-    data = data[start.start() : end] + b"</cib>"
-    with suppress(BadAnswer):
-        if end > 0 and parse(data, "").find("configuration") is not None:
-            return data
-    raise BadAnswer("is truncated or damaged")
-
-
-def _has_status(cib: bytes) -> bool:
-    return b"<node_state" in cib
-
-
-def _rank(cib: File) -> tuple[bool, bool, list[int], float]:
-    """A node that was stopped or cut off has an outdated CIB, however new its file is."""
-    has_quorum = _has_status(cib.data) and re.search(rb'have-quorum="(1|true)"', cib.data[:4096])
-    return _has_status(cib.data), bool(has_quorum), _version(_numbers(cib.data)), cib.at
-
-
-def _numbers(cib: bytes) -> dict[bytes, int]:
-    return {name: int(value) for name, value in _NUMBER.findall(cib, 0, 4096)}
-
-
-def _version(numbers: Mapping[bytes, int]) -> list[int]:
-    return [numbers.get(name, 0) for name in _VERSION]
-
-
 def _peek(compressed: bytes) -> dict[bytes, int]:
     """Return the numbers at the start of an input; none if it is damaged."""
     try:
-        return _numbers(bz2.BZ2Decompressor().decompress(compressed, 1024))
+        return cibs.numbers(bz2.BZ2Decompressor().decompress(compressed, 1024))
     except OSError:
         return {}
 
@@ -245,7 +210,7 @@ def _date_inputs(inputs: Mapping[PeFile, bytes], damage: list[str]) -> dict[PeFi
     for at, tied in sorted(together.items()):
         tied.sort(key=lambda file: (len(file.name), file.name))
         if len({(file.node, file.name[:4]) for file in tied}) > 1:  # Each series has its numbers.
-            tied.sort(key=lambda file: _version(peek(file)))
+            tied.sort(key=lambda file: cibs.version(peek(file)))
         for place, file in enumerate(tied):
             dated[replace(file, at=at + place / 1000)] = inputs[file]
     return dated
