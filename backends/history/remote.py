@@ -13,7 +13,7 @@ from contextlib import suppress
 
 from backends.aio.threads import run_in_thread
 from backends.backend import CommandResult
-from backends.history.inputs import fencings, guest_ends, logged_times, pe_files, schemas
+from backends.history.inputs import clock, fencings, guest_ends, logged_times, pe_files, schemas
 from backends.history.inputs.guest_ends import Ends
 from backends.history.inputs.logged_times import LoggedTime
 from backends.history.inputs.pe_files import PeFile
@@ -25,6 +25,7 @@ from backends.model.cluster import Cluster
 from backends.model.errors import BadAnswer, CommandFailed, Unknown, Unreachable, VmferryError
 from backends.model.logs import LogRequest
 from backends.model.plan import Action, Command, Prediction
+from backends.model.replace import replace
 from backends.model.timeline import Entry
 from backends.pacemaker import domains
 from backends.pacemaker.agents import KNOWN, Agents
@@ -96,6 +97,8 @@ class NodeHistory(ClusterHistory):
         self._skips_check: dict[bytes, bool] = {}
         self._decisions: dict[bytes, tuple[Action, ...]] = {}
         self._turn = 0
+        self.offset_s: int | None = None
+        """How far the nodes' time zone is ahead of UTC; `None` if the tools run in that zone."""
 
     @property
     def nodes(self) -> tuple[str, ...]:
@@ -215,13 +218,15 @@ class NodeHistory(ClusterHistory):
 
     async def cluster(self, moment: Moment) -> Cluster:
         status = await self._status(moment)
-        clock, alike = Clock(moment.at), moment.decision.cib
-        cib = parse_cib(moment.cib, agents=self.agents, clock=clock, before=alike)
+        then, alike = Clock(moment.at), moment.decision.cib
+        cib = parse_cib(moment.cib, agents=self.agents, clock=then, before=alike)
         return build_cluster(status, cib)
 
     async def _status(self, moment: Moment) -> Status:
         """What crm_mon reports for a moment. It is asked only once for the same CIB."""
         key = hashlib.blake2b(moment.cib).digest()
+        if clock.depends_on_time(moment.cib):
+            key += b"%d" % moment.at
         if key not in self._shown:
             self._shown[key] = await self._ask_status(moment)
         self._shown.move_to_end(key)
@@ -230,8 +235,12 @@ class NodeHistory(ClusterHistory):
         return self._shown[key]
 
     async def _ask_status(self, moment: Moment) -> Status:
-        shape, said = schemas.shape(moment.cib), ""
-        for form in schemas.forms(moment.cib, self._skips_check.get(shape)):
+        cib, age_s = self.copy_for_tools(moment), 0
+        if clock.depends_on_time(cib):
+            age_s = int(time.time()) - int(moment.at)
+            cib = clock.shifted(cib, Clock(moment.at, self.offset_s), age_s)
+        shape, said = schemas.shape(cib), ""
+        for form in schemas.forms(cib, self._skips_check.get(shape)):
             packed = gzip.compress(form.text, compresslevel=6)
             answer = await self._ask_in_turn((*_SHOW, _NO_OPERATIONS), packed)
             if answer.exit_status == _USAGE_ERROR:
@@ -240,8 +249,12 @@ class NodeHistory(ClusterHistory):
             said = (errors_of(text) or "") if text else (_error_text(answer) or "no output")
             if not said:
                 self._skips_check[shape] = form.skips_next_check
-                return parse_status(text)
+                return _shift_back(parse_status(text), age_s)
         raise _unreadable(moment, said)
+
+    def copy_for_tools(self, moment: Moment) -> bytes:
+        """Return the CIB of a moment as crm_mon and crm_simulate get it."""
+        return clock.dated(moment.cib, moment.at)
 
     async def _ask_in_turn(self, argv: Sequence[str], stdin: bytes) -> CommandResult:
         """Ask another node each time, to share the load; any node if that one is unreachable."""
@@ -256,13 +269,14 @@ class NodeHistory(ClusterHistory):
         self, moment: Moment, vms: Sequence[str], nodes: Sequence[str]
     ) -> Mapping[str, Prediction]:
         found: dict[str, Prediction] = {}
-        together = await run_in_thread(moves_together, moment.cib, vms, nodes)
+        cib = self.copy_for_tools(moment)
+        together = await run_in_thread(moves_together, cib, vms, nodes)
         if together is not None:
             answer = await self._ask_scheduler(together.argv, together.stdin)
             with suppress(BadAnswer, CommandFailed):  # with the whole CIB it may succeed
                 found = together.parse(answer.stdout, answer.stderr)
         if rest := [node for node in nodes if node not in found]:
-            question = await run_in_thread(moves.moves_question, moment.cib, vms)
+            question = await run_in_thread(moves.moves_question, cib, vms)
             answer = await self._ask_scheduler(*question.about(rest))
             found |= question.parse(answer.stdout, answer.stderr, rest)
         return found
@@ -270,11 +284,9 @@ class NodeHistory(ClusterHistory):
     async def simulate(
         self, moment: Moment, commands: Sequence[Command], in_time: str | None = None
     ) -> tuple[Action, ...]:
-        cib = (
-            moment.cib
-            if in_time is None
-            else counterfactuals.with_successful_migration(moment.cib, in_time)
-        )
+        cib = self.copy_for_tools(moment)
+        if in_time is not None:
+            cib = counterfactuals.with_successful_migration(cib, in_time)
         answer = await self._ask_scheduler(*moves.commands_request(cib, commands))
         return moves.parse_single(answer.stdout, answer.stderr, answer.exit_status)
 
@@ -282,16 +294,23 @@ class NodeHistory(ClusterHistory):
         """Answers are cached: the board repeats its questions after each restart of a guest."""
         key = hashlib.blake2b(cib).digest()
         if key not in self._decisions:
-            self._decisions[key] = await self.simulate(Moment(like.at, like, cib), ())
+            moment = Moment(clock.date_of(cib) or like.at, like, cib)
+            self._decisions[key] = await self.simulate(moment, ())
         return self._decisions[key]
 
     async def scores(self, moment: Moment, vm: str) -> Mapping[str, int]:
-        request = await run_in_thread(placement_scores.request, moment.cib, vm)
+        request = await run_in_thread(placement_scores.request, self.copy_for_tools(moment), vm)
         answer = await self._ask_scheduler(*request)
         return placement_scores.parse_scores(answer.stdout, answer.stderr, vm)
 
     async def _ask_scheduler(self, argv: Sequence[str], stdin: bytes) -> CommandResult:
         return await self.site.ask(None, argv, stdin, timeout_s=moves.time_limit_s(stdin))
+
+
+def _shift_back(status: Status, by_s: int) -> Status:
+    """Give the failures in the answer about a `clock.shifted` copy their true times."""
+    failures = (replace(each, at=each.at and each.at - by_s) for each in status.failures)
+    return replace(status, failures=tuple(failures))
 
 
 def _unreadable(moment: Moment, said: str) -> Unknown:

@@ -34,7 +34,7 @@ class ReportBackend(PastBackend):
     async def simulate_losses(
         self, losses: Sequence[Loss], planned: PlannedMoves | None = None
     ) -> Mapping[Loss, tuple[Action, ...]]:
-        cib = node_losses.prepare(self.moment.cib, planned)
+        cib = node_losses.prepare(self.record.copy_for_tools(self.moment), planned)
         argv = node_losses.argv(losses, planned=bool(planned))
         answer = await self.record._ask_scheduler(argv, cib)
         return node_losses.parse(answer.stdout, answer.stderr, losses, planned=bool(planned))

@@ -24,10 +24,13 @@ from backends.pacemaker.xml import parse
 
 
 class LocalTools(HistorySource):
-    """Runs only the tools that read a CIB from stdin, and never anything for a node."""
+    """Runs only the tools that read a CIB from stdin, and never anything for a node.
+    `offset_s`: how far the time zone in which they run is ahead of UTC."""
 
-    def __init__(self) -> None:
+    def __init__(self, offset_s: int) -> None:
         self.host = LocalHost("this machine", CommandLog())
+        hours, minutes = divmod(abs(offset_s) // 60, 60)
+        self._in_zone = ("env", f"TZ=NODE{'-' if offset_s > 0 else '+'}{hours}:{minutes:02}")
 
     @property
     def nodes(self) -> tuple[str, ...]:
@@ -44,7 +47,7 @@ class LocalTools(HistorySource):
     ) -> CommandResult:
         if node is not None or not stdin:
             raise Unreachable("a report does not include this", where=node)
-        return await self.host.run(argv, stdin=stdin, timeout_s=timeout_s)
+        return await self.host.run((*self._in_zone, *argv), stdin=stdin, timeout_s=timeout_s)
 
     async def search_configs(self, files: Sequence[str]) -> bytes:
         return b""
@@ -54,11 +57,13 @@ class ReportHistory(NodeHistory):
     """The records in a report. Its end is the present."""
 
     def __init__(self, contents: ReportContents, agents: Agents = KNOWN) -> None:
-        self.tools = LocalTools()
+        self._logs = ReportLogs(contents)
+        offset_s = self._logs.offset_s or 0
+        self.tools = LocalTools(offset_s)
         self.contents = contents
         super().__init__(self.tools, agents)
+        self.offset_s = offset_s
         self._folders = {*contents.logs, *(file.node for file in contents.inputs)}
-        self._logs = ReportLogs(contents)
         self._inputs = {self._logs.date(file): data for file, data in contents.inputs.items()}
         self._nodes = self._list_nodes()
 

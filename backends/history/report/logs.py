@@ -75,6 +75,14 @@ class ReportLogs:
             if not has_zone:
                 yield at, offset_s
 
+    @property
+    def offset_s(self) -> int | None:
+        """How far the nodes' zone was ahead of UTC at the last logged input. Pacemaker's own log
+        counts before the others."""
+        logs = self._zones.items()
+        last = [(_origin(path) == "pacemaker", *zones[-1]) for (_, path), zones in logs if zones]
+        return int(max(last)[2]) if last else None
+
     def date(self, file: PeFile) -> PeFile:
         """Return the input with the fraction of a second that its date has lost, if logged."""
         at = self._saved_at.get(file, file.at)

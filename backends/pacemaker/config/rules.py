@@ -87,7 +87,7 @@ def _true(part: etree._Element, tree: IdIndex, situation: Situation) -> Truth:
         case "rule":
             return holds(part, tree, situation)
         case "date_expression":
-            return _in_time(part, situation)
+            return in_time(part, situation)
         case "rsc_expression":
             return _of_agent(part, situation)
         case "op_expression":
@@ -121,7 +121,7 @@ def _of_task(part: etree._Element, task: Task | None) -> Truth:
     return interval_s == task.interval_s if interval_s is not None else None
 
 
-def _in_time(part: etree._Element, situation: Situation) -> Truth:
+def in_time(part: etree._Element, situation: Situation) -> Truth:
     """`None` if the result differs between the time zones that the nodes may be in."""
     clock = situation.clock
     if clock is None:
