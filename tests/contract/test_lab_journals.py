@@ -34,7 +34,7 @@ from support.virtual_clock import virtually
 from support.workflow_helpers import carry_out, confirm_and_run
 
 SAMPLES = TESTS / "samples" / "journals-of-the-lab"
-WITH_PATCHES = ("3b3cbee7", "1f5bfed7", "addf79dc")
+WITH_PATCHES = ("3b3cbee7", "1f5bfed7", "addf79dc", "badc2839")
 
 
 @pytest.mark.parametrize("path", sorted(SAMPLES.glob("*/*.jsonl")), ids=lambda path: path.stem)
@@ -148,6 +148,11 @@ def test_protection_and_tuning_of_the_journal_are_taken_back_in_the_real_cib() -
             [resource_commands.release("app1", None), constraint_commands.clear("web2")],
         ),
         ("addf79dc-evacuate-interrupted", [constraint_commands.clear("web1")]),
+        (
+            "badc2839-migrate-killed",
+            [resource_commands.release("app1", None), constraint_commands.clear("web2")],
+        ),
+        ("badc2839-evacuate-interrupted", [constraint_commands.clear("web1")]),
     ],
 )
 def test_records_are_reverted_in_the_real_cib(case, edits) -> None:

@@ -11,7 +11,7 @@ from backends.model.replace import replace
 from support.history.cibs import taken
 from support.paths import TESTS
 
-RELEASES = ("3b3cbee7", "1f5bfed7", "addf79dc")
+RELEASES = ("3b3cbee7", "1f5bfed7", "addf79dc", "badc2839")
 
 
 def read_real_move(release):
