@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager
+from contextlib import asynccontextmanager
 
 from backends.history.backend import PastBackend
 from backends.history.record import Moment
@@ -14,7 +14,7 @@ from backends.model.findings import Facts, Probe
 from backends.model.logs import LogRequest
 from backends.model.plan import Action
 from backends.model.replace import replace
-from backends.model.report import Viewing, needs_cluster
+from backends.model.report import Viewing
 from backends.pacemaker.scheduler import losses as node_losses
 
 
@@ -42,7 +42,10 @@ class ReportBackend(PastBackend):
     async def collect(self, node: str, probes: Sequence[Probe]) -> Facts:
         return Facts(node, error="this is a report", denied=True)
 
-    def read_log(
-        self, node: str, request: LogRequest
-    ) -> AbstractAsyncContextManager[AsyncIterator[str]]:
-        raise needs_cluster("reading the logs")
+    @asynccontextmanager
+    async def read_log(self, node: str, request: LogRequest) -> AsyncIterator[AsyncIterator[str]]:
+        async def replay() -> AsyncIterator[str]:
+            for line in await self.record.read_log(node, request):
+                yield line
+
+        yield replay()
