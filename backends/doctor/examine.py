@@ -292,6 +292,7 @@ def judge(context: CheckContext, checks: Sequence[Check] = CHECKS) -> Report:
         huge_pages=page_budget(context),
         servers=list_servers(context),
         fallbacks=list_fallbacks(context),
+        is_from_file=context.cluster.report is not None,
     )
 
 

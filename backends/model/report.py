@@ -8,6 +8,8 @@ from msgspec import Struct
 
 from backends.model.errors import Refused
 
+NOT_IN_A_REPORT = "a report has no answers about libvirt, memory, storage or corosync"
+
 
 class OpenReport(Struct, frozen=True):
     """`ended_at`: in epoch seconds. `damage`: a sentence for each thing that could not be read.

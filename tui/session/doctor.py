@@ -10,9 +10,10 @@ from backends.analysis.states import silent_nodes
 from backends.backend import Backend
 from backends.model.cluster import LOST, CibVersion, Cluster
 from backends.model.errors import VmferryError
-from backends.model.findings import Code, Finding, Report
+from backends.model.findings import Code, Finding, Report, State
 from backends.model.plan import Verdict
 from backends.model.replace import replace
+from backends.model.report import NOT_IN_A_REPORT
 from backends.operations.planning.completion import advise
 from tui.action import ActionSpec, Scope
 from tui.session.runner import ActionRunner
@@ -127,6 +128,8 @@ class DoctorService:
     def _take(self, report: Report, version: CibVersion | None) -> None:
         known, report = self.examination, _keep_blocked_ports(self.report, report)
         self.report, self._version = report, version
+        if report.is_from_file:
+            report = _with_one_doubt(report)
         new, gone = new_and_gone(known.report, report)
         self.set_examination(
             Examination(
@@ -179,6 +182,14 @@ def _keep_blocked_ports(before: Report | None, report: Report) -> Report:
         return report
     blocked = (f for f in before.findings if f.hinders and (f.check, f.node) in untried)
     return replace(report, findings=(*blocked, *report.findings))
+
+
+def _with_one_doubt(report: Report) -> Report:
+    """Say only once what a cluster's report cannot show."""
+    doubts = [each for each in report.findings if each.state is State.UNKNOWN]
+    one = [replace(each, seen=NOT_IN_A_REPORT, node=None, vm=None) for each in doubts[:1]]
+    known = [each for each in report.findings if each.state is not State.UNKNOWN]
+    return replace(report, findings=tuple(sorted((*known, *one), key=lambda f: f.state.rank)))
 
 
 def _without(report: Report, nodes: frozenset[str]) -> Report:

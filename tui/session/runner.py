@@ -22,7 +22,6 @@ from backends.model.errors import Refused, VmferryError, WorkflowFailed
 from backends.model.findings import Report
 from backends.model.migration import DEFAULT_POLICY
 from backends.model.replace import replace
-from backends.model.report import Viewing
 from backends.model.text import some_of
 from backends.operations.checklist.summary import summarize
 from backends.operations.checklist.tracking import (
@@ -134,7 +133,7 @@ class ActionRunner:
 
     @property
     def why_read_only(self) -> str:
-        if Viewing.report:
+        if self.backend.cluster.report:
             return "nothing can be changed, because this is a report"
         other = self.backend.other_cib
         return other.text if other else "vmferry was started with --read-only"
@@ -143,7 +142,7 @@ class ActionRunner:
         """Say why no plan can be confirmed, and what to do about it. `None` if plans can be."""
         if not self.read_only:
             return None
-        if Viewing.report:
+        if self.backend.cluster.report:
             return "This is a report. To carry this out, open the live cluster."
         other = self.backend.other_cib
         fix = other.fix if other else "start vmferry without --read-only"

@@ -7,6 +7,8 @@ from typing import ClassVar
 from textual.binding import Binding, BindingType
 
 from backends.model.cluster import Cluster
+from backends.model.replace import replace
+from backends.model.report import NOT_IN_A_REPORT
 from tui.views.base import Tab, View
 from widgets.bars.tabs import Count
 from widgets.base.marks import Tone
@@ -36,7 +38,10 @@ class FailoverView(View[LossTable]):
             else audits.failure
         )
         unfolded = self._shows_all or bool(self.filters)
-        self.widget.show_audit(audits.audit, cluster.taken_at, why, passing=unfolded)
+        audit = audits.audit
+        if audit is not None and audit.reports and cluster.report:
+            audit = replace(audit, doubts=(NOT_IN_A_REPORT,))
+        self.widget.show_audit(audit, cluster.taken_at, why, passing=unfolded)
 
     def action_detail(self) -> None:
         self._shows_all = not self._shows_all

@@ -12,6 +12,7 @@ from backends.analysis.health.text import casualty_text, headline, moment_of, st
 from backends.model.cluster import Cluster
 from backends.model.failures import cite
 from backends.model.keys import own_key
+from backends.model.report import NOT_IN_A_REPORT
 from backends.model.text import moment_text
 from tui.views.base import Tab, View
 from widgets.bars.tabs import Count
@@ -80,7 +81,7 @@ def _rows(
 ) -> Iterator[tuple[str, _Row]]:
     """By keys that stay the same while a text counts down."""
     if cluster.report:
-        text = cluster.limitation or "a report does not show problems with libvirt or the guests"
+        text = cluster.limitation or NOT_IN_A_REPORT
         yield "report", (_UNKNOWN, text, Selection())
     elif not health.urgent:
         text = "No problems found. Press Tab to see what could go wrong."

@@ -214,7 +214,7 @@ def _complete_single_line(
     load = [(f" {gauge(percent)}", _choose_load_tone(percent))]
     if width >= _WITH_PERCENT:
         load.append((percent_text(percent), Tone.MUTED))
-    if _count_cells(load) > room:
+    if _count_cells(load) > room or not _has_figures(card.vm):
         return signs  # Names often differ only at the end, so they are not cut for the load.
     return [*signs, *load]
 
@@ -232,14 +232,21 @@ def _lay_out_second_line(card: Card, state: Span | None, width: int) -> _Spans:
         text = with_time if cell_len(with_time) <= width - 2 else _REBOOTED
         return [indent, (text, REBOOTED.tone)], []
 
+    if not _has_figures(card.vm):
+        return [], []
     size = _describe_size(card.vm, width, room=width - 2 - _LOAD_CELLS)
     return [indent, (size, Tone.MUTED)], _show_load(card.vm.cpu_percent, width)
 
 
+def _has_figures(vm: VM) -> bool:
+    """Return whether libvirt has described the guest. A report never does."""
+    return (vm.vcpus, vm.memory_bytes, vm.cpu_percent) != (None, None, None)
+
+
 def _describe_size(vm: VM, width: int, room: int) -> str:
     """Return the longest text for the VM's vCPUs and memory that fits into `room` cells."""
-    if vm.node is None and vm.vcpus is None and vm.memory_bytes is None:
-        return UNKNOWN
+    if not _has_figures(vm):
+        return ""
     # The width of the card decides too, so that cards of one width say the same things.
     texts = []
     if width >= _BOTH_SIZES:

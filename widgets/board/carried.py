@@ -175,6 +175,8 @@ def _title(session: DragSession, tone: Tone, width: int, names: Names) -> list[S
 
 def _memory(node: Node, after_bytes: int | None, width: int) -> tuple[list[Span], list[Span]]:
     """A bar of what is used now, and of what the move adds."""
+    if node.memory_bytes is None:
+        return [], []
     number = f" {change_text(node.memory_used_bytes, after_bytes, node.memory_bytes)} "
     now, after = (
         percent_of(used, node.memory_bytes) for used in (node.memory_used_bytes, after_bytes)

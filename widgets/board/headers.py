@@ -322,7 +322,7 @@ def _memory(node: Node, width: int) -> _Spans:
 
 def _counted(column: Column, filtered: bool, room: int) -> Span:
     if not column.is_total_known:
-        return f"{UNKNOWN} VMs", Tone.MUTED
+        return "", Tone.MUTED
     noun = "VM" if column.total == 1 else "VMs"
     if filtered:
         shown = sum(not card.arriving for card in column.cards)
@@ -354,6 +354,8 @@ def _verdict(node: Node, offer: DropVerdict, width: int, lines: int) -> list[_Sp
 
 def _load_text(node: Node, offer: DropVerdict, width: int) -> str:
     """Memory now and after the move, and CPU: `mem 55→57/192 GiB  cpu 12%`, as much as fits."""
+    if node.memory_bytes is None and node.cpu_percent is None:
+        return ""
     memory = change_text(node.memory_used_bytes, offer.used_after_bytes, node.memory_bytes)
     cpu = percent_text(node.cpu_percent).strip()
     wordings = (f"mem {memory}  cpu {cpu}", f"{memory}  cpu {cpu}", f"{memory} {cpu}")

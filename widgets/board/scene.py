@@ -370,7 +370,7 @@ def make_scene(
                 column_cards.cards,
                 total,
                 trouble,
-                numbers_known and node.state not in SILENT,
+                numbers_known and node.state not in SILENT and not cluster.report,
                 bool(stale),
                 trends.get(node.name, ()),
                 grade,

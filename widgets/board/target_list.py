@@ -127,6 +127,8 @@ class TargetList(Struct, frozen=True):
 
     def _load_text(self, target: Target) -> str:
         node, after = target.node, target.offer.used_after_bytes
+        if node.memory_bytes is None and node.cpu_percent is None:
+            return ""
         cpu = percent_text(node.cpu_percent)
         if self.region.width < _ONE_LINE_FROM:
             used = change_text(node.memory_used_bytes, after, node.memory_bytes)

@@ -33,12 +33,13 @@ def node_lines(
     yield Content("")
     yield field("kind", node.kind.value)
     yield field("id", node.id)
-    yield field("cores", node.cpus)
-    yield field("CPU", percent_text(node.cpu_percent).strip())
-    used, total = node.memory_used_bytes, node.memory_bytes
-    left = None if used is None or total is None else total - used
-    yield field("memory", f"{bytes_text(used)} of {bytes_text(total)}")
-    yield field("", f"{bytes_text(left)} left")
+    if not cluster.report:
+        yield field("cores", node.cpus)
+        yield field("CPU", percent_text(node.cpu_percent).strip())
+        used, total = node.memory_used_bytes, node.memory_bytes
+        left = None if used is None or total is None else total - used
+        yield field("memory", f"{bytes_text(used)} of {bytes_text(total)}")
+        yield field("", f"{bytes_text(left)} left")
     if not cluster.limitation:
         yield field("VMs", sum(vm.node == node.name for vm in cluster.vms))
     for domain in node.unmanaged_domains:
@@ -51,7 +52,8 @@ def node_lines(
         who = escape_control(node.rolling_reboot)
         yield styled(f"⚠ to be rebooted: rolling reboot by {who}", Tone.WARN)
     yield from chart
-    yield from _hypervisor(node, cluster.taken_at)
+    if not cluster.report:
+        yield from _hypervisor(node, cluster.taken_at)
     for stale in cluster.stale:
         if stale.node == node.name:
             since = moment_text(stale.since, cluster.taken_at)
@@ -70,7 +72,7 @@ def node_lines(
 
 def _if_lost(cluster: Cluster, node: Node) -> Iterator[Content]:
     """Whether its VMs would find memory on the other nodes."""
-    if not node.can_host or not any(vm.node == node.name for vm in cluster.vms):
+    if cluster.report or not node.can_host or not any(vm.node == node.name for vm in cluster.vms):
         return
     unplaced = find_stranded(cluster, node)
     if unplaced is None:

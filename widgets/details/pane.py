@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from textual.app import ComposeResult
 from textual.containers import VerticalScroll
@@ -158,15 +158,8 @@ def vm_lines(
         yield field("description", vm.description)
     if vm.tags:
         yield field("tags", " ".join(vm.tags))
-    yield field("domain", vm.domain)
-    for number, address in enumerate(assessment.addresses.get(vm.id) or (None,)):
-        yield field("" if number else "address", address)
-    yield field("vCPUs", vm.vcpus)
-    yield field("CPU", percent_text(vm.cpu_percent).strip())
-    yield field("memory", bytes_text(vm.memory_bytes))
-    rates = traffic or Traffic()
-    yield field("disk r/w", _rates(rates.read_bytes_per_s, rates.written_bytes_per_s))
-    yield field("net in/out", _rates(rates.received_bytes_per_s, rates.sent_bytes_per_s))
+    if not cluster.report:
+        yield from _guest(vm, assessment.addresses.get(vm.id), traffic or Traffic())
     yield field("uptime", _running_since(vm, cluster.taken_at) or "unknown")
     yield field("group", vm.group or "none")
     yield field("agent", vm.agent)
@@ -190,6 +183,18 @@ _TOLD_BELOW = frozenset(
     {ProblemKind.FAILURE, ProblemKind.CONSTRAINT, ProblemKind.MOVE, ProblemKind.COPY}
 )
 """Kinds of problems with a part of their own in the details."""
+
+
+def _guest(vm: VM, addresses: Sequence[str] | None, rates: Traffic) -> Iterator[Content]:
+    """What libvirt knows of it."""
+    yield field("domain", vm.domain)
+    for number, address in enumerate(addresses or (None,)):
+        yield field("" if number else "address", address)
+    yield field("vCPUs", vm.vcpus)
+    yield field("CPU", percent_text(vm.cpu_percent).strip())
+    yield field("memory", bytes_text(vm.memory_bytes))
+    yield field("disk r/w", _rates(rates.read_bytes_per_s, rates.written_bytes_per_s))
+    yield field("net in/out", _rates(rates.received_bytes_per_s, rates.sent_bytes_per_s))
 
 
 def _rates(*rates_bytes_per_s: float | None) -> str:

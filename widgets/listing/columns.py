@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from msgspec import Struct
 
@@ -320,6 +320,14 @@ NODE_COLUMNS = (
     Column("libvirt", _libvirt, lambda e: natural(_libvirt(e)[0]), 7, weight=2),
     _WRONG,
 )  # fmt: skip
+
+
+_OF_PACEMAKER = ("VM", "node", "state", "", "if moved", "uptime", "VMs", "tags", "description")
+
+
+def without_libvirt(columns: Sequence[Column]) -> tuple[Column, ...]:
+    """Return the columns that a report can fill."""
+    return tuple(each for each in columns if each.title in _OF_PACEMAKER or each is _WRONG)
 
 
 def aligned(span: Span, width: int, *, right: bool) -> Span:

@@ -21,7 +21,7 @@ from widgets.base.marks import Tone
 from widgets.base.messages import MENU_BUTTON, ContextMenuRequested
 from widgets.base.painted_list import PaintedList
 from widgets.base.text import cut, escape_control
-from widgets.listing.columns import ADDRESS, RATES, Column, Entry, aligned
+from widgets.listing.columns import ADDRESS, RATES, Column, Entry, aligned, without_libvirt
 from widgets.listing.rows import Order, QuickFilter, entries, ordered
 from widgets.listing.widths import fit_columns, is_empty
 
@@ -156,11 +156,16 @@ class Listing(PaintedList):
         self._post_highlighted()
         self._follow()
 
+    @property
+    def _columns(self) -> tuple[Column, ...]:
+        columns = self.order.columns
+        return without_libvirt(columns) if self._cluster.report else columns
+
     def _arrange(self) -> None:
         order = self.order
         found = tuple(entries(self._cluster, self._judged, self._traffic, nodes=order.nodes))
         self._entries = found
-        widths = fit_columns(order.columns, found, self._room, order.column)
+        widths = fit_columns(self._columns, found, self._room, order.column)
         if widths != self._widths:
             self._widths = widths
             self._painted.clear()
@@ -285,7 +290,7 @@ class Listing(PaintedList):
 
     def action_sort(self) -> None:
         """Sort by the next column that has something to show, even if it does not fit now."""
-        columns = self.order.columns
+        columns = self._columns
         at = [column.title for column in columns].index(self.order.column) + 1
         later = (column for column in (*columns[at:], *columns) if column.title)
         following = next(each.title for each in later if not is_empty(each, self._entries))
@@ -296,7 +301,7 @@ class Listing(PaintedList):
 
     def action_copy(self) -> None:
         if (entry := self.entry) is not None:
-            cells = (column.span(entry)[0] for column in self.order.columns)
+            cells = (column.span(entry)[0] for column in self._columns)
             text = escape_control("  ".join(filter(None, cells)))
             self.app.copy_to_clipboard(text)
             self.notify(text, title="Copied", markup=False)

@@ -341,7 +341,7 @@ def _describe_load(load: Memory) -> str:
     pages = " of huge pages" if load.huge_pages else ""
     needed = f"{load.node}: {bytes_text(load.added)}{pages} needed"
     if load.free is None:
-        return f"{needed}, free memory unknown"
+        return f"{needed}, free memory unknown" if load.added else f"{load.node}: memory unknown"
     return f"{needed}, {bytes_text(load.free)} free"
 
 
