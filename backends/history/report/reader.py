@@ -1,7 +1,8 @@
 """Find the CIB, the scheduler's inputs and the logs in a report.
 
 crm_report, pcs and crmsh have a folder for each node. sos has one such folder below
-`sos_commands/`, and that node's own logs below `var/log/`.
+`sos_commands/`, and that node's own logs below `var/log/`. supportconfig has the CIB and
+Pacemaker's log as sections of `ha.txt`.
 """
 
 from __future__ import annotations
@@ -21,16 +22,18 @@ from backends.history.inputs.pe_files import PeFile, by_date, expand
 from backends.history.inputs.transition import NEAR_S
 from backends.history.report import cibs, contents
 from backends.history.report.contents import Manifest, ReportContents
-from backends.history.report.files import File, Files
+from backends.history.report.files import SAVE_CIB, File, Files, label
+from backends.history.report.log_files import MOST_LOG_BYTES, LogFiles, find_log
+from backends.history.report.origins import check_one_cluster
 from backends.model.errors import BadAnswer, BadConfiguration
 from backends.model.replace import replace
 from backends.model.text import bytes_text
 from backends.pacemaker.xml import LIMIT_BYTES
 
 MOST_KEPT_BYTES = 1 << 30
-MOST_LOG_BYTES = 16 << 20
-MOST_BYTES_OF_LOGS = 128 << 20
 _MOST_DAMAGE = 20
+_MOST_SECTIONS = 2000
+_MOST_WITHOUT_CIB = 32
 _CHECKED = 100
 """So many inputs of each node are opened to see whether their files have kept their dates."""
 
@@ -38,10 +41,14 @@ _INPUT = re.compile(r"(?:/(\w[\w.-]*))?/pengine/(pe-(?:input|warn|error)-\d{1,10
 _OF_NODE = re.compile(r"/(\w[\w.-]*)/(?:cib\.xml(?:\.live)?|vmferry-[\w-]+\.txt)\Z")
 _CIB = ("/cib.xml", "/cib.xml.live")
 _OWN = (f"/{contents.MANIFEST}", f"/{contents.FENCING_HISTORY}")
-_LOG = re.compile(
-    r"/(var/log/(?:libvirt|libvirt/qemu|pacemaker|corosync|cluster)/[^/]+\.log(?:[.-]\d+)?"
-    r"|(?:var/log/)?(?:messages|syslog|pacemaker\.log)|corosync\.log|journal\w*\.log"
-    r"|[\w.-]+\.extract\.txt|(?:ha|cluster)-log\.txt|vmferry-[\w-]+\.txt)\Z"
+_HA = "/ha.txt"
+_HOST_OF_HA = re.compile(r"_([^\W_][^_/]*)_\d{6}_\d{4}[^/]*/ha\.txt\Z")
+_SECTION = re.compile(
+    rb"^#==\[ [\w ]+ \]=+#\r?\n# (.{0,200}?)(?: - Last \d+ Lines)?\r?$", re.MULTILINE
+)
+_HOW_TO_COLLECT = (
+    f"on a node, save the state with {SAVE_CIB}, or the history too with "
+    "`crm_report --from 'YYYY-MM-DD HH:MM:SS' report`, and open that file"
 )
 
 
@@ -59,29 +66,32 @@ class _Reader:
         self.files = Files(path, self._wanted)
         self.damage = self.files.damage
         self.inputs: dict[PeFile, bytes] = {}
-        self.logs: list[File] = []
+        self.logs = LogFiles(self.files)
         self.cibs: list[File] = []
         self.own: dict[str, bytes] = {}
         self.node_folders: dict[str, str] = {}
-        self._left_for_logs = MOST_BYTES_OF_LOGS
+        self.last_inputs: dict[str, File] = {}
+        """By the folders of the nodes."""
 
     def _wanted(self, name: str) -> int:
-        if not name.endswith(".bz2") and _LOG.search(name):
-            return max(1, min(MOST_LOG_BYTES, self._left_for_logs))
-        is_wanted = name.endswith((*_CIB, *_OWN)) or _INPUT.search(name)
+        if find_log(name):
+            return MOST_LOG_BYTES
+        is_wanted = name.endswith((*_CIB, *_OWN, _HA)) or _INPUT.search(name)
         return LIMIT_BYTES if is_wanted else 0
 
     def read(self) -> ReportContents:
         kept_bytes = 0
         for file in self.files:
-            kept_bytes += len(file.data)
+            kept_bytes += 0 if find_log(file.name) else len(file.data)
             if kept_bytes > MOST_KEPT_BYTES:
                 raise self.files.refuse(f"its records exceed {bytes_text(MOST_KEPT_BYTES)}")
             self._take(file)
         manifest = self._manifest()
+        self._check_one_cluster()
         inputs = _date_inputs(self.inputs, self.damage)
         cib, ended_at = self._find_end(inputs)
-        logs = self._logs_by_node()
+        tops = {key.partition("/sos_commands/")[0]: n for key, n in self.node_folders.items()}
+        logs = self.logs.by_node(tops | self.node_folders)
         damage = [*manifest.missing, *dict.fromkeys(self.damage)]
         if len(damage) > _MOST_DAMAGE:
             damage[_MOST_DAMAGE:] = [f"{len(damage) - _MOST_DAMAGE} more items cannot be read"]
@@ -101,19 +111,49 @@ class _Reader:
         if found := _OF_NODE.search(file.name):
             self.node_folders[folder] = found[1]
         if found := _INPUT.search(file.name):
-            node = found[1] or "unknown"
-            self.node_folders[folder.removesuffix("/pengine")] = node
+            node, folder = found[1] or "unknown", folder.removesuffix("/pengine")
+            self.node_folders[folder] = node
+            if file.at >= self.last_inputs.get(folder, file).at:
+                self.last_inputs[folder] = file
             self.inputs[PeFile(node, found[2], file.at, len(file.data))] = file.data
         elif file.name.endswith(_OWN):
             self.own[name] = file.data
-        elif _LOG.search(file.name):
-            self.logs.append(file)
-            self._left_for_logs -= len(file.data)
+        elif found := find_log(file.name):
+            self.logs.add(file, is_rotated=bool(found[2]))
+        elif file.name.endswith(_HA) or (not file.name and _SECTION.search(file.data)):
+            self._take_sections(file)
         elif not file.name or file.name.endswith(_CIB):
-            try:
-                self.cibs.append(replace(file, data=cibs.clean(file)))
-            except BadAnswer as error:
-                self.damage.append(f"{_label(file)} {error.what}")
+            self._take_cib(file)
+
+    def _take_cib(self, file: File) -> None:
+        try:
+            self.cibs.append(replace(file, data=cibs.clean(file)))
+        except BadAnswer as error:
+            self.damage.append(f"{label(file.name)} {error.what}")
+
+    def _take_sections(self, file: File) -> None:
+        """Of the CIBs in `ha.txt`, the live one and `cib.xml` are read, but not the backups."""
+        folder = file.name.removesuffix(_HA)
+        if host := _HOST_OF_HA.search(file.name):
+            self.node_folders[folder] = host[1]
+        if not file.is_whole:
+            self.damage.append(f"{label(file.name)} is too long, so parts of it were skipped")
+        _, *parts = _SECTION.split(file.data, _MOST_SECTIONS)
+        for title, text in dict(zip(parts[::2], parts[1::2], strict=True)).items():
+            name = title.decode(errors="replace")
+            if name.endswith(("cibadmin -Q", "/cib.xml")) and b"<cib " in text:
+                self._take_cib(File(file.name, file.at, text))
+            elif name.startswith("/var/log/") and file.name and find_log(name):
+                self.logs.add(File(folder + name, file.at, text), is_rotated=False)
+
+    def _check_one_cluster(self) -> None:
+        """A folder that has no CIB is judged by its last input."""
+        found, folders = [*self.cibs], {cib.name.rpartition("/")[0] for cib in self.cibs}
+        for folder in sorted(self.last_inputs.keys() - folders)[:_MOST_WITHOUT_CIB]:
+            with suppress(BadAnswer):
+                file = File(f"{folder}/", 0, expand(self.last_inputs[folder].data, ""))
+                found.append(replace(file, data=cibs.clean(file)))
+        self.damage += check_one_cluster(found, str(self.path))
 
     def _manifest(self) -> Manifest:
         if contents.MANIFEST not in self.own:
@@ -138,8 +178,7 @@ class _Reader:
                     return cib, file.at
         if best is None:
             why = f": {self.damage[0]}" if self.damage else ""
-            fix = "give a crm_report or sos archive, its unpacked folder, a CIB or a pe-*.bz2 file"
-            raise BadConfiguration(f"no CIB was found in {self.path}{why}", fix=fix)
+            raise BadConfiguration(f"no CIB was found in {self.path}{why}", fix=_HOW_TO_COLLECT)
         return best.data, self._date_end(best, inputs)
 
     def _date_end(self, cib: File, inputs: Mapping[PeFile, bytes]) -> float:
@@ -149,33 +188,11 @@ class _Reader:
             self.damage.append("the CIB contains no date, so the date of its file is used")
         if not cib.name or not last:
             return last or cib.at
-        dates = [file.at for file in (*self.inputs, *self.logs, *self.cibs)]
+        dates = [file.at for file in (*self.inputs, *self.logs.files, *self.cibs)]
         # In a folder that was copied without its dates, no file is as old as the last event.
         if self.path.is_dir() and not min(dates) - NEAR_S < last <= cib.at:
             return last + 1
         return max([_true_date(cib.at, cibs.numbers(cib.data)), *(file.at for file in inputs)])
-
-    def _logs_by_node(self) -> dict[str, dict[str, bytes]]:
-        tops = {key.partition("/sos_commands/")[0]: n for key, n in self.node_folders.items()}
-        nodes = tops | self.node_folders
-        logs: dict[str, dict[str, bytes]] = {}
-        # crmsh has the same log under two names. The later one, `pacemaker.log`, says more.
-        files = sorted(self.logs, key=attrgetter("name"))
-        for file in {(each.name.rpartition("/")[0], each.data): each for each in files}.values():
-            found = _LOG.search(file.name)
-            if found is None or (node := nodes.get(file.name[: found.start()])) is None:
-                continue
-            text = file.data if file.is_whole else file.data.partition(b"\n")[2]
-            logs.setdefault(node, {})[found[1]] = text
-            if not file.is_whole:
-                self.damage.append(f"{_label(file)} is too long, so only its end was read")
-        return logs
-
-
-def _label(file: File) -> str:
-    """Return the file's name with its folder, without anything that a terminal would interpret."""
-    name = "/".join(file.name.split("/")[-2:])[-100:]
-    return re.sub(r"[^\w./-]", "?", name) or "the file"
 
 
 def _peek(compressed: bytes) -> dict[bytes, int]:
@@ -207,10 +224,13 @@ def _date_inputs(inputs: Mapping[PeFile, bytes], damage: list[str]) -> dict[PeFi
             else:
                 damage.append(f"{file.name} of {node} is damaged")
     dated: dict[PeFile, bytes] = {}
+    taken: set[tuple[str, str, bytes]] = set()
     for at, tied in sorted(together.items()):
         tied.sort(key=lambda file: (len(file.name), file.name))
         if len({(file.node, file.name[:4]) for file in tied}) > 1:  # Each series has its numbers.
             tied.sort(key=lambda file: cibs.version(peek(file)))
         for place, file in enumerate(tied):
-            dated[replace(file, at=at + place / 1000)] = inputs[file]
+            if (key := (file.node, file.name, inputs[file])) not in taken:  # Reports may overlap.
+                taken.add(key)
+                dated[replace(file, at=at + place / 1000)] = inputs[file]
     return dated

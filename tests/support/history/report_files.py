@@ -4,9 +4,14 @@ from __future__ import annotations
 
 import bz2
 import io
+import resource
+import subprocess
+import sys
 import tarfile
 from collections.abc import Iterable
 from pathlib import Path
+
+from support.paths import TESTS
 
 THEN = 1_790_000_000
 
@@ -37,3 +42,22 @@ def pack(file: Path, members: Iterable, compression="gz", form=tarfile.PAX_FORMA
         for header, data in members:
             archive.addfile(header, io.BytesIO(data))
     return file
+
+
+def read_with_caps(path, seconds=5):
+    """Return the damage or the error, from a process that has 300 MiB and so long on a core."""
+
+    def cap():
+        resource.setrlimit(resource.RLIMIT_AS, (300 << 20, 300 << 20))
+        resource.setrlimit(resource.RLIMIT_CPU, (seconds, seconds))
+
+    program = f"""
+from pathlib import Path
+from backends.history.report.reader import BadConfiguration, read_report
+try:
+    print(read_report(Path({str(path)!r})).damage)
+except BadConfiguration as error:
+    print(error)
+"""
+    argv = (sys.executable, "-c", program)
+    return subprocess.check_output(argv, cwd=TESTS.parent, preexec_fn=cap, text=True, timeout=60)

@@ -7,9 +7,7 @@ import gzip
 import json
 import os
 import random
-import resource
 import subprocess
-import sys
 import tarfile
 
 import pytest
@@ -18,8 +16,7 @@ from backends.history.inputs.pe_files import by_date, expand
 from backends.history.report import files, reader
 from backends.history.report.reader import read_report
 from backends.model.errors import BadAnswer, BadConfiguration
-from support.history.report_files import THEN, cib, member, pack, pe_input
-from support.paths import TESTS
+from support.history.report_files import THEN, cib, member, pack, pe_input, read_with_caps
 
 LIVE = member("top/alpha/cib.xml.live", cib(9))
 INPUTS = [
@@ -30,25 +27,6 @@ INPUTS = [
 
 def dates(report):
     return [(file.name, round(file.at - THEN, 3)) for file in by_date(report.inputs)]
-
-
-def read_with_caps(path):
-    """Return the damage or the error, from a process that has 300 MiB and 5 s of a core."""
-
-    def cap():
-        resource.setrlimit(resource.RLIMIT_AS, (300 << 20, 300 << 20))
-        resource.setrlimit(resource.RLIMIT_CPU, (5, 5))
-
-    program = f"""
-from pathlib import Path
-from backends.history.report.reader import BadConfiguration, read_report
-try:
-    print(read_report(Path({str(path)!r})).damage)
-except BadConfiguration as error:
-    print(error)
-"""
-    argv = (sys.executable, "-c", program)
-    return subprocess.check_output(argv, cwd=TESTS.parent, preexec_fn=cap, text=True, timeout=60)
 
 
 @pytest.mark.parametrize("compression", ["", "gz", "bz2", "xz", "unpacked"])
@@ -134,7 +112,7 @@ def test_a_single_input_has_its_own_date(tmp_path):
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "cp1252"])
 def test_a_cib_that_was_saved_on_windows_opens(tmp_path, encoding):
-    text = cib(inside="<!-- Büro -->").decode().replace("\n", "\r\n")
+    text = cib(date=THEN, inside="<!-- Büro -->").decode().replace("\n", "\r\n")
     saved = f'<?xml version="1.0" encoding="UTF-8"?>\r\n{text}\r\n[root@alpha ~]# '
     (tmp_path / "cib.xml").write_bytes(saved.encode(encoding))
     assert read_report(tmp_path / "cib.xml").cib == text.encode()
@@ -147,7 +125,7 @@ def test_a_cib_that_was_saved_on_windows_opens(tmp_path, encoding):
         (b"", "is in another format"),
         (cib()[:-20], "is truncated or damaged"),
         (pe_input(THEN)[:-20], "is truncated"),
-        (b"\x28\xb5\x2f\xfd", "unpack it with `tar --zstd -xf`"),
+        (b"\x28\xb5\x2f\xfd", "unpack it with `unzstd`"),
         (b"PK\x03\x04", "unpack it with `unzip`"),
     ],
 )
