@@ -179,8 +179,10 @@ def why_unsupported(cluster: Cluster) -> str | None:
     """Why this release cannot predict the effect of a change, so that nothing may be changed.
 
     `None` if it can, or if the cluster does not report its release. In that case the output of
-    crm_simulate will show it.
+    crm_simulate will show it. A report is simulated by the tools on this machine.
     """
+    if cluster.report is not None:
+        return None
     found = _RELEASE.match(cluster.pacemaker_version or "")
     if found is None or (int(found[1]), int(found[2])) >= FIRST_WITH_XML:
         return None

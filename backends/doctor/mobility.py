@@ -13,6 +13,7 @@ from backends.analysis.moves.mobility import (
     MobilityKind,
     best,
     by_standby,
+    from_allow_migrate,
     from_configuration,
     of_verdict,
 )
@@ -67,7 +68,7 @@ async def assess_mobility(
     """
     cluster = backend.cluster
     if cluster.limitation:
-        return {vm.id: UNKNOWN for vm in cluster.vms}
+        return {vm.id: from_allow_migrate(vm) for vm in cluster.vms}
     if standbys is None or standbys.version != cluster.version:
         standbys = await predict_standbys(backend)
     found = {vm.id: from_configuration(vm) for vm in cluster.vms}

@@ -13,15 +13,19 @@ from backends.model.timeline import Entry, Severity
 EXPIRED = "expired"
 
 
-def missing_records(record: ClusterHistory, began: float) -> tuple[Entry, ...]:
-    """An entry for each part of the time since `began` whose records are missing."""
+def missing_records(
+    record: ClusterHistory, began: float, ended: float | None = None
+) -> tuple[Entry, ...]:
+    """An entry for each part of the period whose records are missing."""
     return tuple(
         Entry(began, kind, Severity.WARNING, text, node=node)
-        for kind, node, text in _missing(record, began)
+        for kind, node, text in _missing(record, began, ended)
     )
 
 
-def _missing(record: ClusterHistory, began: float) -> Iterator[tuple[str, str | None, str]]:
+def _missing(
+    record: ClusterHistory, began: float, ended: float | None
+) -> Iterator[tuple[str, str | None, str]]:
     for node, why in sorted(record.unreachable.items()):
         decisions = (
             "its decisions as the DC" if node == record.dc else "decisions that it made as DC"
@@ -38,6 +42,9 @@ def _missing(record: ClusterHistory, began: float) -> Iterator[tuple[str, str | 
         if at > max(began, record.files[0].at):
             first = moment_text(at, current_time())
             yield EXPIRED, node, f"{node} has overwritten its records from before {first}"
+    if (last := record.uncollected_since) is not None and (ended is None or ended > last):
+        text = f"the report has no records after {moment_text(last, current_time())}"
+        yield "uncollected", None, text
 
 
 def begins_with_first_input(record: ClusterHistory) -> bool:
@@ -68,7 +75,7 @@ def no_events_text(
 ) -> str:
     """What to say if the records have no event, or none of this VM or node."""
     to = f" to {subject}" if subject else ""
-    if not missing_records(record, began):
+    if not missing_records(record, began, ended):
         return f"nothing happened{to} {_period_text(began, ended)}"
     if record.dc in record.unreachable:
         return f"it is not known what happened{to}: the records are on {record.dc}"

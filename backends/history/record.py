@@ -91,6 +91,11 @@ class ClusterHistory(ABC):
     def nodes(self) -> tuple[str, ...]:
         """The names of all nodes of the cluster; known after `open`."""
 
+    @property
+    def uncollected_since(self) -> float | None:
+        """The time at which the records end, if they do not reach up to the present."""
+        return None
+
     @abstractmethod
     async def open(self) -> None:
         """Connect, and find out the names of the nodes. Raises what `Backend.open` raises."""
@@ -213,7 +218,7 @@ class ClusterHistory(ABC):
         """The present CIB as an input. Raises what `current` raises, and `BadAnswer`."""
         text, now = await self.current()
         present = await self._parsed(text, None, now)
-        self.dc = present.dc
+        self.dc = present.dc if b"<node_state" in text else None
         return present
 
     async def _parsed(self, text: bytes, file: PeFile | None, now: float) -> TransitionInput:

@@ -65,13 +65,14 @@ class Session(Struct, frozen=True):
 def _open_report(target: Target, path: Path) -> Target:
     """Read the report, stop the clock at its end, and say what is shown."""
     from backends.history.report.reader import read_report
-    from backends.history.report.tools import find_limitation, read_empty_cib
+    from backends.history.report.tools import find_limitation, list_caveats
 
     for variable in VARIABLES:
         os.environ.pop(variable, None)
     contents = read_report(path)
-    limitation = find_limitation(contents.cib, read_empty_cib())
-    Viewing.report = OpenReport(contents.name, contents.ended_at, contents.damage, limitation)
+    limitation = find_limitation(contents.cib)
+    warnings = (*(() if limitation else list_caveats(contents)), *contents.damage)
+    Viewing.report = OpenReport(contents.name, contents.ended_at, warnings, limitation)
     say(f"{Viewing.report.text}, not a live cluster", Tone.WARNING, err=True)
     for warning in Viewing.report.warnings:
         say(f"! {warning}", Tone.WARNING, err=True)

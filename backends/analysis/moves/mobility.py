@@ -62,6 +62,11 @@ def from_configuration(vm: VM) -> Mobility:
     and a start."""
     if vm.node is None:
         return Mobility(MobilityKind.STAYS, f"it is not running ({vm.state.value})")
+    return from_allow_migrate(vm)
+
+
+def from_allow_migrate(vm: VM) -> Mobility:
+    """The mobility of a VM, provided that it runs."""
     if vm.live_migration.possible is False:
         return Mobility(MobilityKind.REBOOT, vm.live_migration.reason)
     return UNKNOWN

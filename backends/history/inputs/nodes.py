@@ -51,6 +51,8 @@ def node_states(configured: ResolvedConfig) -> NodeStates:
         leaving |= {name} if own.is_leaving else set()
     for name in sorted(connections - guests.keys()):
         states[name] = _remote_state(configured, name, told.get(name))
+    if not told:  # A configuration alone. In a running cluster, at least the DC has an entry.
+        states, unseen = dict.fromkeys(states, NodeState.UNKNOWN), set()
     return NodeStates(
         states,
         frozenset(unfenced),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import cached_property
 from pathlib import PurePath
 
 from backends.aio.threads import run_in_thread
@@ -12,15 +13,26 @@ from backends.command_log import CommandLog
 from backends.history.inputs import fencings, guest_ends, pe_files
 from backends.history.inputs.guest_ends import Ends
 from backends.history.inputs.pe_files import PeFile
+from backends.history.inputs.transition import TransitionInput
+from backends.history.record import Moment
 from backends.history.remote import HistorySource, NodeHistory
-from backends.history.report.contents import GUEST_ENDS, ReportContents
+from backends.history.report.cibs import last_time
+from backends.history.report.contents import GUEST_ENDS, PRINTED_LOG, ReportContents
 from backends.history.report.logs import QEMU_LOG, ReportLogs, grep_qemu_logs
-from backends.model.errors import Unreachable, VmferryError
+from backends.history.report.lowering import lowered
+from backends.history.report.tools import read_empty_cib
+from backends.model.errors import Unknown, Unreachable, VmferryError
 from backends.model.logs import LogRequest
+from backends.model.text import moment_text
 from backends.model.timeline import Entry
 from backends.pacemaker.agents import KNOWN, Agents
 from backends.pacemaker.cib.parser import VMResource
 from backends.pacemaker.xml import parse
+
+_QUIET_S = 1800
+"""Even an idle cluster logs a decision every 15 minutes, by default."""
+_LAST_S = 60
+"""Operations within this time after the last record belong to its transition."""
 
 
 class LocalTools(HistorySource):
@@ -93,6 +105,42 @@ class ReportHistory(NodeHistory):
 
     async def current(self) -> tuple[bytes, float]:
         return self.contents.cib, max([self.contents.ended_at, *(f.at for f in self.files[-1:])])
+
+    def copy_for_tools(self, moment: Moment) -> bytes:
+        return lowered(super().copy_for_tools(moment), read_empty_cib())
+
+    @cached_property
+    def uncollected_since(self) -> float | None:
+        """`crm_report --to` limits the inputs and the logs, but takes the present CIB."""
+        is_own_archive = any(PRINTED_LOG in logs for logs in self.contents.logs.values())
+        if is_own_archive or not self._inputs:
+            return None
+        last = max(self._logs.find_end(), *(file.at for file in self._inputs))
+        return last if self.contents.ended_at > last + _QUIET_S else None
+
+    async def moment(self, at: float) -> Moment:
+        """Also raises `Unknown` for a time that was not collected, if the cluster changed then."""
+        last, end = self.uncollected_since, self.contents.ended_at
+        if last is not None and last < at < end and await self._find_outdated_end():
+            what = f"the report has no records after {moment_text(last, end)}"
+            raise Unknown(what, fix="choose an earlier time, or collect another report")
+        return await super().moment(at)
+
+    async def span(self, since: float) -> list[TransitionInput]:
+        """End with the records: the CIB alone does not tell when or why things changed later."""
+        inputs = await super().span(since)
+        if outdated := await self._find_outdated_end():
+            inputs[-1] = await self._parsed(outdated.cib, None, outdated.at)
+        return inputs
+
+    async def _find_outdated_end(self) -> Moment | None:
+        """Return the moment at which the records end, if the cluster has changed since."""
+        if self.uncollected_since is None:
+            return None
+        then, now = await super().moment(self.uncollected_since + _LAST_S), await self.present()
+        if then.decision.cib.version.epoch != now.cib.version.epoch:
+            return then
+        return then if then.decision.nodes != now.nodes or last_time(now.text) > then.at else None
 
     async def fencings(self) -> tuple[Entry, ...]:
         recorded = fencings.parse_history(self.contents.fencing_history or b"")

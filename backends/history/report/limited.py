@@ -1,14 +1,12 @@
-"""The history of a report about which Pacemaker's tools would give wrong answers."""
+"""The history of a report about which Pacemaker's tools cannot be asked."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
-from backends.backend import CommandResult
 from backends.history.record import Moment
+from backends.history.report.cibs import has_status
 from backends.history.report.contents import ReportContents
 from backends.history.report.history import ReportHistory
-from backends.model.cluster import Cluster, Node, NodeState
+from backends.model.cluster import Cluster, Node
 from backends.model.errors import Refused
 from backends.model.replace import replace
 from backends.pacemaker.agents import Agents
@@ -26,19 +24,18 @@ class LimitedHistory(ReportHistory):
 
     async def _ask_status(self, moment: Moment) -> Status:
         read = await self._parsed(moment.cib, None, moment.at)
-        has_status = b"<node_state" in moment.cib
-        dc, quorum = (read.dc, read.quorum) if has_status else (None, None)
-        fences = ResolvedConfig(parse(moment.cib, read.name)).fences
+        dc, quorum = (read.dc, read.quorum) if has_status(moment.cib) else (None, None)
+        configured = ResolvedConfig(parse(moment.cib, read.name))
+        version = configured.options.get("dc-version")
         nodes = tuple(
-            Node(name, name, state if has_status else NodeState.UNKNOWN, is_dc=name == dc)
-            for name, state in read.nodes.items()
+            Node(name, name, state, is_dc=name == dc) for name, state in read.nodes.items()
         )
-        return Status(None, dc, quorum, read.maintenance, fences, nodes, (), (), ())
+        return Status(version, dc, quorum, read.maintenance, configured.fences, nodes, (), (), ())
 
     async def cluster(self, moment: Moment) -> Cluster:
         """Leave out the obstacles, which would rest on resources that seem to run nowhere."""
         cluster = await super().cluster(moment)
         return replace(cluster, vms=tuple(replace(vm, obstacles=()) for vm in cluster.vms))
 
-    async def _ask_scheduler(self, argv: Sequence[str], stdin: bytes) -> CommandResult:
+    def copy_for_tools(self, moment: Moment) -> bytes:
         raise Refused(self._limitation)

@@ -38,6 +38,7 @@ _SAVING_S = 5.0
 """The scheduler logs an input within this time."""
 _TIED_S = 0.02
 """The reader sets the inputs of one second a millisecond apart."""
+_TAIL_BYTES = 4096
 _YEAR_S = 365 * 86400
 _AFTER_END_S = 2 * 86400
 """Logs go on while the report is collected, and their zone may be ahead of UTC."""
@@ -82,6 +83,18 @@ class ReportLogs:
         logs = self._zones.items()
         last = [(_origin(path) == "pacemaker", *zones[-1]) for (_, path), zones in logs if zones]
         return int(max(last)[2]) if last else None
+
+    def find_end(self) -> float:
+        """Return the time of the last line of Pacemaker's or the system's logs; 0 if unknown."""
+        times = [0.0]
+        for (node, path), zones in self._zones.items():
+            tail = self._logs[node][path][-_TAIL_BYTES:].decode(errors="replace")
+            for line in () if QEMU_LOG.search(path) else tail.split("\n"):
+                if parts := split_time(line, self._near):
+                    at, has_zone, _ = parts
+                    offset_s = zones[-1][1] if zones else self.offset_s or 0
+                    times.append(at if has_zone else at - offset_s)
+        return max(times)
 
     def date(self, file: PeFile) -> PeFile:
         """Return the input with the fraction of a second that its date has lost, if logged."""

@@ -1,19 +1,22 @@
-"""Checks whether Pacemaker's tools on this machine can read a report."""
+"""Checks how far Pacemaker's tools on this machine can read a report."""
 
 from __future__ import annotations
 
 import os
-import re
 import shutil
 import subprocess
+from collections.abc import Iterator
 from contextlib import suppress
+from functools import cache
 
+from backends.history.inputs import clock
+from backends.history.report import cibs, lowering
+from backends.history.report.contents import ReportContents
+from backends.history.report.logs import ReportLogs
 from backends.model.errors import NotACluster
 
 _TOOLS = ("crm_mon", "crm_simulate", "cibadmin")
 _INSTALL = "install pacemaker-cli-utils on Debian and Ubuntu, or pacemaker-cli on RHEL and SLES"
-_FEATURE_SET = re.compile(rb"""\scrm_feature_set=["'](\d{1,4})\.(\d{1,4})""")
-"""The third number is left out, since it does not change the meaning of a CIB."""
 
 
 def read_empty_cib() -> bytes:
@@ -21,31 +24,36 @@ def read_empty_cib() -> bytes:
     path = f"{os.environ.get('PATH', '')}:/usr/sbin:/sbin"
     for tool in _TOOLS:
         if shutil.which(tool, path=path) is None:
-            what = f"reading a report needs Pacemaker's tools, and {tool} is not installed"
-            raise NotACluster(what, fix=_INSTALL)
+            raise NotACluster(f"{tool} is not installed on this machine", fix=_INSTALL)
+    return _run_cibadmin(path)
+
+
+@cache
+def _run_cibadmin(path: str) -> bytes:
     with suppress(OSError, subprocess.SubprocessError):
         return subprocess.check_output(["cibadmin", "--empty"], env={"PATH": path}, timeout=30)
     raise NotACluster("`cibadmin --empty` fails on this machine", fix=_INSTALL)
 
 
-def find_limitation(cib: bytes, empty_cib: bytes) -> str | None:
-    """Say why the local tools would give wrong answers about this CIB, if they would.
-
-    They do not fail then. To older tools, healthy nodes are unclean. Without a status, all nodes
-    are offline.
-    """
-    theirs, ours = _feature_set(cib), _feature_set(empty_cib)
-    if theirs > ours:
-        own, needed = (".".join(map(str, each)) for each in (ours, theirs))
-        return (
-            "Pacemaker on this machine is too old to determine the state of the VMs "
-            f"(it has feature set {own}, and the report needs {needed})"
-        )
-    if b"<node_state" not in cib:
+def find_limitation(cib: bytes) -> str | None:
+    """Say why the tools cannot be asked about this CIB. Without a status, they would answer that
+    all nodes are offline."""
+    if not cibs.has_status(cib):
         return "the CIB has no status, so the state of the nodes and VMs is unknown"
+    try:
+        read_empty_cib()
+    except NotACluster as error:
+        return f"the state of the VMs is unknown, because {error.what}; {error.fix}"
     return None
 
 
-def _feature_set(cib: bytes) -> tuple[int, ...]:
-    found = _FEATURE_SET.search(cib)
-    return tuple(map(int, found.groups())) if found else ()
+def list_caveats(contents: ReportContents) -> Iterator[str]:
+    """Say why the tools may answer differently than the cluster did. Raises `NotACluster`."""
+    if lowering.is_newer(contents.cib, read_empty_cib()):
+        yield (
+            "the report is from a newer Pacemaker than this machine has, so the local tools read "
+            "a lowered copy, and their answers may differ from the cluster's"
+        )
+    depends_on_zone = clock.depends_on_zone(contents.cib, contents.ended_at)
+    if depends_on_zone and ReportLogs(contents).offset_s is None:
+        yield "a rule depends on the nodes' time zone, which is not known, so UTC is assumed"

@@ -98,13 +98,14 @@ async def explain_in(
         text = waiting_text(outage)
     else:
         text = summary(chain, "" if is_starting else _kept_down(vm, outage, explained), casualties)
+    present = await record.present() if record.uncollected_since else explained.inputs[-1]
     explanation = replace(
         explanation,
         chain=chain,
         summary=text,
         outage=outage,
         others=other_outages(explained.entries, vm, outage),
-        remainders=remainders(vm, chain, explained.inputs[-1]),
+        remainders=remainders(vm, chain, present),
     )
     case, doubts = await _decisive(record, vm, chain, explained)
     doubts += doubts_about(outage) if outage is not None else ()

@@ -12,7 +12,6 @@ import pytest
 
 from backends.history.report import tools
 from backends.journal.store import Journal
-from backends.model.errors import NotACluster
 from backends.model.report import OpenReport, Viewing
 from support.paths import ROOT
 from support.terminal import Terminal
@@ -24,7 +23,6 @@ END = 1_795_397_400
 """Shortly after the last of the sample CIBs, in which vm1 has moved to bravo."""
 CIB = (ROOT / "tests/samples/cib-after.xml").read_text()
 NO_STATUS = re.sub(r"<status>.*</status>", "<status/>", CIB, flags=re.S)
-TOO_NEW = CIB.replace('crm_feature_set="3.16.1"', 'crm_feature_set="3.99.0"')
 
 
 def run(home, *args, **variables):
@@ -62,7 +60,6 @@ def files(home):
     write(home / "cib.xml", CIB.encode())
     write(home / "windows.xml", CIB.replace("\n", "\r\n").encode("utf-16"))
     write(home / "no-status.xml", NO_STATUS.encode())
-    write(home / "too-new.xml", TOO_NEW.encode())
     return home
 
 
@@ -108,16 +105,13 @@ def test_a_command_on_an_old_report(files, line, code, text):
     assert not (files / ".local").exists()
 
 
-@pytest.mark.parametrize(
-    ("name", "nodes", "reason"),
-    [("no-status.xml", "unknown", "has no status"), ("too-new.xml", "online", "too old")],
-)
-def test_what_the_tools_would_get_wrong_is_unknown(files, name, nodes, reason):
+def test_what_the_tools_would_get_wrong_is_unknown(files):
+    name = "no-status.xml"
     document = json.loads(run(files, "status", "--moves", "--json", name).stdout)
-    assert {node["state"] for node in document["nodes"]} == {nodes}
+    assert {node["state"] for node in document["nodes"]} == {"unknown"}
     assert {vm["state"] for vm in document["vms"]} == {"unknown"}
     assert [problem["text"] for problem in document["problems"]] == ["fencing is off"]
-    assert reason in document["report"]["warnings"][0]
+    assert "has no status" in document["report"]["warnings"][0]
     assert "not known whether vm1 is running" in run(files, "why", "vm1", name).stdout
     assert run(files, "audit", name).returncode == 4
     assert run(files, "evacuate", "alpha", "--dry-run", name).returncode == 4
@@ -135,8 +129,8 @@ def test_an_unreachable_host_with_the_name_of_a_folder(files):
 
 def test_missing_tools_are_named_with_their_packages(monkeypatch):
     monkeypatch.setattr(tools, "_TOOLS", ("crm_missing",))
-    with pytest.raises(NotACluster, match=r"pacemaker-cli-utils on Debian.*RHEL and SLES"):
-        tools.read_empty_cib()
+    limitation = tools.find_limitation(CIB.encode())
+    assert re.search(r"pacemaker-cli-utils on Debian.*RHEL and SLES", limitation)
 
 
 def test_a_report_does_not_see_the_journal(home, monkeypatch):

@@ -119,9 +119,10 @@ def _failures(material: Material) -> Iterator[str]:
 def _nodes(cluster: Cluster) -> Iterator[str]:
     quorum = {True: "yes", False: "no", None: "unknown"}[cluster.quorum]
     fencing = {True: "on", False: "off", None: "unknown"}[cluster.fencing_enabled]
+    dc = cluster.dc or ("unknown" if cluster.limitation else "none")
     yield ""
     yield (
-        f"Quorum: {quorum}. DC: {plain(cluster.dc or 'none')}. Fencing: {fencing}. "
+        f"Quorum: {quorum}. DC: {plain(dc)}. Fencing: {fencing}. "
         f"Pacemaker {plain(cluster.pacemaker_version or 'of an unknown release')}."
     )
     yield ""

@@ -109,7 +109,8 @@ def _judge_migrate_to(
     given = parse_duration(operation.get("timeout"))
     told = f"{limit_s:.0f} s" + ("" if given else " (Pacemaker's default, since none is set)")
     if vm.node is None:
-        seen = f"{told}; it is not running"
+        why = "its node is not known" if context.cluster.limitation else "it is not running"
+        seen = f"{told}; {why}"
         return Finding(Topic.RESOURCE, check, State.NOT_USED, seen, vm=vm.id)
     speeds = speeds_from(vm.node, _limit_bytes_per_s(resource), suffix_of(resource))
     size = memory_bytes(context, vm)
