@@ -34,7 +34,7 @@ def _missing(
     for why in record.damaged.values():
         yield "damaged", None, f"a record was skipped: {why}"
     if not record.files and not record.unreachable:
-        yield EXPIRED, None, "Pacemaker has no records"
+        yield EXPIRED, None, f"{'Pacemaker' if record.nodes else 'the file'} has no records"
     if record.files and (oldest := record.files[0].at) > began:
         which = "the records that can be read" if record.unreachable else "Pacemaker's records"
         yield EXPIRED, None, f"{which} only go back to {moment_text(oldest, current_time())}"

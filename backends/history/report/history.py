@@ -16,7 +16,7 @@ from backends.history.inputs.pe_files import PeFile
 from backends.history.inputs.transition import TransitionInput
 from backends.history.record import Moment
 from backends.history.remote import HistorySource, NodeHistory
-from backends.history.report.cibs import last_time
+from backends.history.report.cibs import has_status, last_time
 from backends.history.report.contents import GUEST_ENDS, PRINTED_LOG, ReportContents
 from backends.history.report.logs import QEMU_LOG, ReportLogs, grep_qemu_logs
 from backends.history.report.lowering import lowered
@@ -85,7 +85,9 @@ class ReportHistory(NodeHistory):
 
     def _list_nodes(self) -> tuple[str, ...]:
         """A folder may have a host name that is not the node's name, so a member only counts as
-        missing if there are too few folders."""
+        missing if there are too few folders. A configuration alone is not expected to have any."""
+        if not self._folders and not has_status(self.contents.cib):
+            return ()
         listed = parse(self.contents.cib, "the report").iterfind("configuration/nodes/node")
         members = {each.get("uname", "") for each in listed if each.get("type") != "remote"}
         hosts = {folder.partition(".")[0] for folder in self._folders}

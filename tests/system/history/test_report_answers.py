@@ -157,10 +157,12 @@ def test_a_log_shows_that_quiet_hours_were_collected(ask, cib, pack):
     assert "nothing happened" in ask("since", pack(old, {END - 72 * HOUR_S: old}, log))[1]
 
 
-def test_a_configuration_has_no_events_and_no_dc(ask, home):
+def test_a_configuration_has_no_events(ask, home):
     path = home / "cib.xml"
     path.write_text(CIB.format(meta="", constraint="").replace('value="true"', 'value="false"'))
-    assert not re.search("fenced|not seen|as the DC", ask("since", path)[1])
+    code, printed = ask("since", path)
+    assert (code, "the file has no records" in printed) == (0, True)
+    assert not re.search("fenced|nothing happened", printed)
     assert "reboot" in ask("status", "--moves", path)[1].lower()
     assert "not running" not in ask("doctor", "--json", path)[1]
 
