@@ -247,6 +247,9 @@ def resolve(options: Options) -> Target:
 
 def _find_report(options: Options, configuration: Configuration) -> Path | None:
     """Return the report among the HOST arguments. A configured host keeps its name."""
+    if "-" in options.hosts:
+        fix = "save it in a file first, for example with `cibadmin --query > cib.xml`"
+        raise BadConfiguration("a report cannot be read from standard input", fix=fix)
     files = [word for word in options.hosts if names_file(word)]
     if not files:
         return None
@@ -257,7 +260,8 @@ def _find_report(options: Options, configuration: Configuration) -> Path | None:
     files = [word for word in files if word not in hosts]
     if files and len(options.hosts) > 1:
         raise click.UsageError(
-            f"{files[0]} is a report, so it cannot be combined with another HOST or file"
+            f"{files[0]} is a report, so it cannot be combined with another HOST or file. "
+            "To read the reports of several nodes, put them into one folder and open that"
         )
     return _expand_home(files[0]) if files else None
 

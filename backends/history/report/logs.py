@@ -11,6 +11,7 @@ from bisect import bisect_left
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 from functools import cached_property
+from io import BytesIO
 
 from backends.history.inputs import fencings
 from backends.history.inputs.pe_files import PeFile
@@ -32,6 +33,8 @@ _ORIGINS = {
 _OF_SYSLOG = re.compile(r"\S+ \S+: ")
 _SAVED = re.compile("saving inputs in ")
 _ANY = re.compile(".")
+_PIECE_BYTES = 1 << 20
+"""A log is decoded in pieces, since its text can need four times its size."""
 _ZONE_STEP_S = 900
 _MOST_OFFSET_S = 14 * 3600
 _SAVING_S = 5.0
@@ -148,20 +151,22 @@ class ReportLogs:
         self, node: str, path: str, wanted: re.Pattern[str]
     ) -> Iterator[tuple[float, bool, str]]:
         """Yield what `split_time` says of each matching line."""
-        text, end = self._logs[node][path].decode(errors="replace") + "\n", 0
-        while found := wanted.search(text, end):
-            start = text.rfind("\n", 0, found.start()) + 1
-            end = text.index("\n", found.start()) + 1
-            if parts := split_time(text[start : end - 1], self._near):
-                yield parts
+        log = BytesIO(self._logs[node][path])
+        while piece := log.read(_PIECE_BYTES) + log.readline():
+            text, end = piece.decode(errors="replace") + "\n", 0
+            while found := wanted.search(text, end):
+                start = text.rfind("\n", 0, found.start()) + 1
+                end = text.index("\n", found.start()) + 1
+                if parts := split_time(text[start : end - 1], self._near):
+                    yield parts
 
 
 def grep_qemu_logs(logs: Mapping[str, bytes]) -> bytes:
     """Return at least what `guest_ends.ASK` would print."""
     return b"\n".join(
-        path.encode(errors="replace") + b":" + line
+        path.encode(errors="replace") + b":" + line.removesuffix(b"\n")
         for path in sorted(filter(QEMU_LOG.search, logs), reverse=True)
-        for line in logs[path].split(b"\n")
+        for line in BytesIO(logs[path])
         if b"shutting down" in line or b"terminating" in line
     )
 

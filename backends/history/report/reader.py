@@ -188,7 +188,7 @@ class _Reader:
             self.damage.append("the CIB contains no date, so the date of its file is used")
         if not cib.name or not last:
             return last or cib.at
-        dates = [file.at for file in (*self.inputs, *self.logs.files, *self.cibs)]
+        dates = [file.at for file in (*self.logs.files, *self.cibs)] + [f.at for f in self.inputs]
         # In a folder that was copied without its dates, no file is as old as the last event.
         if self.path.is_dir() and not min(dates) - NEAR_S < last <= cib.at:
             return last + 1

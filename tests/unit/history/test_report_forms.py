@@ -299,3 +299,11 @@ def test_names_and_links_in_an_inner_archive_reach_nothing_outside_it(tmp_path):
     inner = tar({"../../written/cib.xml": LIVE, f"{tmp_path}/written/cib.xml": LIVE}, *links)
     assert read(tmp_path, {"../inner.tar": inner}).cib == LIVE
     assert sorted(tmp_path.iterdir()) == [outside, tmp_path / "report"]
+
+
+@pytest.mark.parametrize(
+    "data", [b"node 1: alpha\nprimitive web VirtualDomain", b'<pacemaker-result api-version="2"/>']
+)
+def test_a_form_that_is_refused_names_the_command_that_saves_a_cib(tmp_path, data):
+    with pytest.raises(BadConfiguration, match=r"`cibadmin --query > cib\.xml`"):
+        read_report(save(tmp_path / "file", data))
