@@ -49,11 +49,10 @@ def shifted(cib: bytes, then: Clock, by_s: int) -> bytes:
     situation = Situation(release_of(root), then)
     for date in list(root.iter("date_expression")):
         if (holds := in_time(date, situation)) is not None:
-            always = {"operation": "gt", "start": _LONG_AGO}
-            never = {"operation": "lt", "end": _LONG_AGO}
+            operation, limit = ("gt", "start") if holds else ("lt", "end")
             name = date.get("id", "")
             date.clear()
-            date.attrib.update({"id": name, **(always if holds else never)})
+            date.attrib.update({"id": name, "operation": operation, limit: _LONG_AGO})
     for element in root.iterfind("status//*"):
         is_failure = element.get("name", "").startswith("last-failure-")
         for name in ("value",) if is_failure else _TIMES.get(element.tag, ()):
