@@ -1,7 +1,7 @@
 """The scheduler inputs that a cluster has recorded: list them, read each once, and query them.
 
-Subclasses list the files and return their contents. This module sorts the inputs, removes their
-secrets, caches them, and reconstructs the moments between them.
+Subclasses list the files and return their contents. This module sorts the inputs, caches them,
+and reconstructs the moments between them.
 """
 
 from __future__ import annotations
@@ -43,12 +43,15 @@ _AHEAD_BYTES = 24_000
 
 
 class Moment(Struct, frozen=True):
-    """`decision`: the last input before the moment. `cib`: the CIB as it was at `at`, without
+    """`decision`: the last input before the moment. `cib`: the CIB as it was at `at`, with its
     secrets."""
 
     at: float
     decision: TransitionInput
     cib: bytes
+
+    def __repr__(self) -> str:
+        return f"<moment {self.at}>"  # A traceback must not show its secrets.
 
 
 class ClusterHistory(ABC):

@@ -15,12 +15,12 @@ from backends.history.inputs.nodes import NodeStates, node_states
 from backends.history.inputs.pe_files import PeFile
 from backends.model.cluster import Author, NodeState
 from backends.model.errors import BadAnswer
-from backends.pacemaker import secrets
 from backends.pacemaker.agents import KNOWN, Agents
 from backends.pacemaker.cib import failures
 from backends.pacemaker.cib.parser import Cib, parse_cib
 from backends.pacemaker.config.resolver import ResolvedConfig
 from backends.pacemaker.dates import Clock
+from backends.pacemaker.secrets import Secrets
 from backends.pacemaker.xml import cib_author, number, parse, truth
 
 _FAIL_COUNT = b"fail-count-"
@@ -29,7 +29,8 @@ NEAR_S = 2.0
 
 
 class TransitionInput(Struct, frozen=True):
-    """`text`: the whole CIB without its secrets. `file`: `None` for the present CIB."""
+    """`text`: the whole CIB. It and `configuration` have the real parameters, with their secrets,
+    because the scheduler compares their digests. `file`: `None` for the present CIB."""
 
     file: PeFile | None
     at: float
@@ -58,6 +59,9 @@ class TransitionInput(Struct, frozen=True):
     def name(self) -> str:
         return f"{self.file.name} of {self.file.node}" if self.file else "the present"
 
+    def __repr__(self) -> str:
+        return f"<input {self.name}>"  # A traceback must not show its secrets.
+
 
 def read_input(
     data: bytes,
@@ -66,7 +70,7 @@ def read_input(
     agents: Agents = KNOWN,
     alike: TransitionInput | None = None,
 ) -> TransitionInput:
-    """Parse one CIB and remove its secrets. Its rules are evaluated for its own time.
+    """Parse one CIB, and mask what is shown of it. Its rules are evaluated for its own time.
 
     `alike`: another input. Its parsed VMs are used again if they are the same, since most decisions
     follow a change of the status only. Raises `BadAnswer`, and `NotPermitted` for an incomplete
@@ -76,7 +80,8 @@ def read_input(
     root = parse(data, what)
     if root.tag != "cib":
         raise BadAnswer(f"{what} contains <{root.tag}>, not a CIB")
-    secrets.redact(root)
+    secrets = Secrets(root)
+    secrets.mask_prose(root)
     text = etree.tostring(root)
     names = {n.get("id"): n.get("uname") for n in root.iterfind("configuration/nodes/node")}
     at = now if file is None else _decided_at(root, file)
@@ -97,7 +102,7 @@ def read_input(
         maintenance=truth(configured.options.get("maintenance-mode")) is True,
         stops_all=truth(configured.options.get("stop-all-resources")) is True,
         node_states=node_states(configured),
-        attributes=_attributes(configured),
+        attributes=_attributes(configured, secrets),
         tickets=dict(_tickets(root)),
         configuration=configuration,
         barred=dict(_barred(configured)) if _FAIL_COUNT in text else {},
@@ -127,10 +132,10 @@ _OF_PACEMAKER = (
 _HEALTH = "#health"
 
 
-def _attributes(configured: ResolvedConfig) -> dict[str, dict[str, str]]:
+def _attributes(configured: ResolvedConfig, secrets: Secrets) -> dict[str, dict[str, str]]:
     return {
         name: {
-            key: value
+            key: secrets.mask_attribute(key, value)
             for key, value in node.attributes.items()
             if key.startswith(_HEALTH) or not key.startswith(_OF_PACEMAKER)
         }

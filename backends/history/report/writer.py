@@ -20,25 +20,23 @@ import re
 import tarfile
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from functools import cache
 from itertools import groupby, pairwise
 from typing import Literal
 
 import msgspec
-from lxml import etree
 
 from backends.aio.threads import run_in_thread
 from backends.history.inputs import fencings, guest_ends, logged_times
 from backends.history.inputs.pe_files import PeFile
 from backends.history.remote import NodeHistory
 from backends.history.report import contents
+from backends.history.report.masking import ArchiveMask
 from backends.history.why.latest import MOST_FILES
 from backends.logs.diagnosis import CANDIDATES
 from backends.model.errors import VmferryError
 from backends.model.explanation import BEFORE_S
 from backends.model.logs import Level, LogRequest
 from backends.model.text import with_reason
-from backends.pacemaker import secrets
 from backends.pacemaker.xml import parse
 
 _AT_ONCE = 50
@@ -57,9 +55,7 @@ class ArchiveWriter:
         self.missing: list[str] = []
         self._record = record
         self._files: dict[str, tuple[bytes, float | None]] = {}
-        self._secrets: set[str] = set()
-        """Those of all inputs so far, since a log may repeat a password that has been changed."""
-        self._masked = cache(secrets.masked)
+        self._mask = ArchiveMask()
 
     async def pack(self, markdown: str, since: float, suffix: str) -> bytes:
         """Return the archive, compressed as `suffix` says. Raises what `present` raises."""
@@ -70,14 +66,14 @@ class ArchiveWriter:
         # If nothing has happened to a VM since then, `why` searches so many older inputs.
         older = sum(file.at <= since for file in record.files)
         files = record.files[max(0, older - 1 - MOST_FILES) :]
-        self._secrets |= secrets.find_secrets(parse(cib, "cibadmin"))
+        self._mask.secrets.learn(parse(cib, "cibadmin"))
         await self._add_inputs(files)
         with self._noting("the fencing history"):
             history = (await record.site.ask(None, fencings.HISTORY)).stdout
-            self._add(contents.FENCING_HISTORY, self._mask_xml(history))
+            self._add(contents.FENCING_HISTORY, self._mask.mask_xml(history, now))
             if fencings.has_uptimes(history):
                 self.missing.append("this Pacemaker records no dates in its fencing history")
-        mask, domains = secrets.mask_with(self._secrets), await record.domains(present.cib.vms)
+        mask, domains = self._mask.mask_text, await record.domains(present.cib.vms)
         starts = sorted({at - BEFORE_S for at in (since, *(file.at for file in files[:1]))})
         names = tuple({*domains.values(), *(vm.id for vm in present.cib.vms)})
         nodes = [node for node in record.nodes if node not in record.unreachable]
@@ -85,10 +81,9 @@ class ArchiveWriter:
         for node, why in record.unreachable.items():
             self.missing.append(with_reason(f"the records of {node} were not collected", why))
         self.missing = [mask(each) for each in self.missing]
-        domains = {mask(vm): mask(domain) for vm, domain in domains.items()}
         manifest = contents.Manifest(contents.FORMAT, now, domains, tuple(self.missing))
         self._add("report.md", mask(markdown).encode())
-        self._add(f"{present.dc or record.nodes[0]}/cib.xml", self._mask_xml(cib))
+        self._add(f"{present.dc or record.nodes[0]}/cib.xml", self._mask.mask_xml(cib, now))
         self._add(contents.MANIFEST, msgspec.json.encode(manifest))
         return await run_in_thread(self._tar, now, suffix)
 
@@ -111,7 +106,8 @@ class ArchiveWriter:
                     with self._noting(f"{file.name} of {node}"):
                         if isinstance(text, VmferryError):
                             raise text
-                        data = await run_in_thread(bz2.compress, self._mask_xml(text))
+                        masked = await run_in_thread(self._mask.mask_xml, text, file.at)
+                        data = await run_in_thread(bz2.compress, masked)
                         self._add(f"{node}/pengine/{file.name}", data, file.at)
 
     async def _add_logs(
@@ -135,18 +131,6 @@ class ArchiveWriter:
         with self._noting(f"QEMU's logs of {node}"):
             ends = (await self._record.site.ask(node, guest_ends.ASK)).stdout
             self._add(f"{node}/{contents.GUEST_ENDS}", mask(ends.decode(errors="replace")).encode())
-
-    def _mask_xml(self, text: bytes) -> bytes:
-        root = parse(text, "Pacemaker")
-        self._secrets |= secrets.find_secrets(root)
-        secrets.redact(root, self._secrets)
-        for comment in root.iter(etree.Comment):
-            comment.text = secrets.mask_with(self._secrets)(comment.text or "")
-        for element in root.iter(etree.Element):
-            for name in ("value", "description", "exit-reason"):
-                if value := element.get(name):
-                    element.set(name, self._masked(value))
-        return etree.tostring(root, encoding="utf-8")
 
     def _tar(self, now: float, suffix: str) -> bytes:
         packed = io.BytesIO()

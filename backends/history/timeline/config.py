@@ -20,6 +20,7 @@ from backends.pacemaker.cib.editor import without_temporary_settings
 from backends.pacemaker.cib.locations import is_cli_constraint
 from backends.pacemaker.cib.parser import VMResource
 from backends.pacemaker.config.nvpairs import INFINITY, score_of
+from backends.pacemaker.secrets import Secrets
 from backends.pacemaker.xml import parse
 
 UTILIZATION = "utilization"
@@ -42,14 +43,8 @@ def configuration_changes(
     """`author`: who changed the configuration last; `None` if that was Pacemaker itself."""
     if before.configuration == after.configuration:
         return
-    found = _Configurations(
-        before,
-        after,
-        author,
-        parse(before.configuration, "a recorded input"),
-        parse(after.configuration, "a recorded input"),
-    )
-    yield from found.changes()
+    old, new = (parse(each.configuration, "a recorded input") for each in (before, after))
+    yield from _Configurations(before, after, author, old, new, Secrets(old, new)).changes()
 
 
 class _Configurations(Struct, frozen=True):
@@ -60,6 +55,7 @@ class _Configurations(Struct, frozen=True):
     author: str | None
     old: etree._Element
     new: etree._Element
+    secrets: Secrets
 
     def changes(self) -> Iterator[Change]:
         yield from self._options()
@@ -96,8 +92,14 @@ class _Configurations(Struct, frozen=True):
         old, new = _values(self.old.find("crm_config")), _values(self.new.find("crm_config"))
         for name, was, now in _different(old, new):
             if name not in _OF_PACEMAKER and name != "maintenance-mode":
-                text = f"the cluster option {name} was {_set(was, now)}"
+                text = f"the cluster option {name} was {self._became(name, was, now)}"
                 yield self.change(text, self._option(name))
+
+    def _became(self, name: str, *values: str | None) -> str:
+        """Like `_set`, without secrets. An operation's setting is named `NAME of OPERATION`."""
+        return _set(
+            *(each and self.secrets.mask_value(name.split(" of ")[0], each) for each in values)
+        )
 
     def _option(self, name: str) -> Part:
         """Where a cluster option is set."""
@@ -119,7 +121,10 @@ class _Configurations(Struct, frozen=True):
             old, new = self.old.find(name), self.new.find(name)
             if not _same(old, new):
                 differ = _different(_values(old), _values(new))
-                phrases = [f"the {what} {each} was {_set(was, now)}" for each, was, now in differ]
+                phrases = [
+                    f"the {what} {each} was {self._became(each, was, now)}"
+                    for each, was, now in differ
+                ]
                 yield self.change(
                     _join_phrases(phrases) or f"the {what}s were changed", section(name)
                 )
@@ -269,7 +274,9 @@ class _Configurations(Struct, frozen=True):
                 if key in lasting:
                     changed_for_good.add(owner)
                 what = name if kind == "option" and " of " in name else f"{kind} {name}"
-                phrases.setdefault(owner, []).append(f"its {what} was {_set(was, now)}")
+                phrases.setdefault(owner, []).append(
+                    f"its {what} was {self._became(name, was, now)}"
+                )
                 if name.endswith((" of migrate_to", " of migrate_from")):
                     tuned.add(owner)
         for owner, said in phrases.items():

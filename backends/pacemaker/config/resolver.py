@@ -210,7 +210,7 @@ class Primitive:
         """The parameters that are the same on every node. All others are unknown. They can differ
         only if a set has a rule, so only then is each node checked. Those on the `operation`
         override those of the resource."""
-        nodes = self.configured.nodes.values() if self._hang_on_rules(operation) else ()
+        nodes = self.configured.nodes.values() if self.hangs_on_rules(operation) else ()
         found = [self.parameters_on(node, operation) for node in nodes]
         if not found:
             return self.parameters_on(None, operation)
@@ -239,7 +239,7 @@ class Primitive:
             return self._set_on
         return [(entry, self._source_of_operations), *self._set_on]
 
-    def _hang_on_rules(self, operation: str | None) -> bool:
+    def hangs_on_rules(self, operation: str | None = None) -> bool:
         situation = self.configured.situation()
         return any(
             nvset.find("rule") is not None
@@ -286,7 +286,7 @@ class Primitive:
         return values
 
     def operation_names(self) -> list[str]:
-        return [op.get("name", "") for op in self._entries]
+        return [op.get("name", "") for op in self.entries]
 
     def is_monitored(self) -> bool:
         """Return whether an enabled monitor recurs while the resource runs."""
@@ -295,7 +295,7 @@ class Primitive:
             and parse_duration(op.get("interval"))
             and op.get("role") != "Stopped"
             and truth(op.get("enabled")) is not False
-            for op in self._entries
+            for op in self.entries
         )
 
     def operation_id(self, name: str) -> str | None:
@@ -310,7 +310,7 @@ class Primitive:
 
     @cached_property
     def _entries_by_name(self) -> dict[str | None, etree._Element]:
-        return _first_by_name(self._entries)
+        return _first_by_name(self.entries)
 
     @cached_property
     def _source_of_operations(self) -> Source:
@@ -321,7 +321,7 @@ class Primitive:
         return self.configured.source if shared else self.source
 
     @cached_property
-    def _entries(self) -> list[etree._Element]:
+    def entries(self) -> list[etree._Element]:
         listed = self.whole.find("operations")
         if listed is None:
             return []

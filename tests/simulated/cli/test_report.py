@@ -54,11 +54,9 @@ def test_a_password_of_the_configuration_is_struck_out_wherever_it_is_repeated(
     vmferry: Callable[..., Ended], tmp_path: Path
 ) -> None:
     backend = SimulatedBackend(3, 12, 1, 100, "calm")
-    guest = backend.world.guest("web1")
     backend.world.execute(
         ("crm_resource", "--ban", "-r", "web1", "-N", "alpha"), "alpha", FENCE_PASSWORD
     )
-    guest.operation_ids["migrate_to"] = FENCE_PASSWORD
     backend.world.advance(60)
     file = tmp_path / "ticket.md"
     assert vmferry("report", str(file), on=backend).code == 0

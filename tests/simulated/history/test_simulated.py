@@ -10,6 +10,7 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.cib import FENCE_PASSWORD
 from backends.history.backend import PastBackend
+from backends.history.why.attribution import read_events
 from backends.history.why.explain import explain
 from backends.model.errors import Refused, Unknown
 from backends.model.plan import ActionKind
@@ -177,8 +178,8 @@ async def test_its_fence_password_goes_no_further(night: SimulatedBackend) -> No
     assert secret in await night.configuration()
     async with PastBackend(night.record, time.time()) as past:
         inputs = await night.record.span(0.0)
-        assert secret not in b"".join(each.text + each.configuration for each in inputs)
-        assert secret not in await past.configuration()
+        events = await read_events(night.record, inputs, ())
+        assert FENCE_PASSWORD not in repr((inputs, events.entries, past.moment, past.cluster))
 
 
 async def test_viewing_the_past_does_not_change_the_cluster(calm: SimulatedBackend) -> None:

@@ -1,4 +1,4 @@
-"""The records of the nodes: listed once, ordered by date, fetched on demand, without secrets."""
+"""The records of the nodes: listed once, ordered by date, and fetched on demand."""
 
 from __future__ import annotations
 
@@ -98,17 +98,17 @@ async def test_a_node_without_the_directory_is_dark(site: Folders, tmp_path: Pat
     assert list(archive.unreachable) == ["bravo"]
 
 
-async def test_a_planted_password_goes_no_further(site: Folders) -> None:
-    failed = b'<failed why="fence_ipmilan -p Pl4nted!"/>'
+async def test_a_planted_password_is_kept_only_for_the_scheduler(site: Folders) -> None:
+    failed = b'<failed exit-reason="no login with Pl4nted!"/>'
     data = cib(1000, password="Pl4nted!").replace(b"<crm_config/>", b"<crm_config/>" + failed)
     site.put("alpha", "pe-input-1.bz2", data, 1000)
     site.present = data
     archive = NodeHistory(site)
     await archive.index()
     for each in (*await archive.read(archive.files), await archive.present()):
-        assert b"Pl4nted!" not in each.text + each.configuration
-        assert b'name="passwd"' in each.text
-        assert "Pl4nted!" not in repr(each)
+        assert b'name="passwd" value="Pl4nted!"' in each.text
+        assert each.text.count(b"Pl4nted!") == 1
+        assert "Pl4nted!" not in repr(each) + repr(each.cib)
 
 
 async def test_input_of_newer_pacemaker_fails_clearly_and_others_still_load(
