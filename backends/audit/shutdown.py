@@ -19,6 +19,7 @@ from backends.audit.storage import Disks, describe_fault, find_silent_replicas
 from backends.audit.survey import Survey, find_late, survey_nodes
 from backends.audit.unchecked import address_probes, find_client_warnings, find_unchecked
 from backends.backend import Backend
+from backends.doctor.checks.storage import fstab
 from backends.doctor.checks.storage.kind import Daemons
 from backends.doctor.probes import PROCESSES
 from backends.doctor.relay import relay_questions
@@ -123,6 +124,7 @@ def _judge_shutdown(
         objections.append(others_stop)
     objections += _find_storage_objections(cluster, last_replicas, served)
     objections += boot.find_second_copies(cluster, node, own.outputs)
+    objections += fstab.find_objections(node, report)
 
     waits = _list_storage_waits(node, own, report, last_replicas, served)
     return Shutdown(

@@ -193,7 +193,8 @@ def remarks(verdict: Verdict, report: Report) -> tuple[str, ...]:
 def in_words(finding: Finding) -> str:
     """The check, its node and what was seen."""
     subject = _subject(finding)
-    return finding.seen if finding.seen.startswith(subject) else with_label(subject, finding.seen)
+    is_clear = finding.describes_vm or finding.seen.startswith(subject)
+    return finding.seen if is_clear else with_label(subject, finding.seen)
 
 
 def _subject(finding: Finding) -> str:

@@ -39,7 +39,7 @@ from backends.doctor.checks.resource import (
     shutdown,
     timeouts,
 )
-from backends.doctor.checks.storage import locking, servers, suite
+from backends.doctor.checks.storage import fstab, locking, selinux, servers, suite
 
 CHECKS = (
     whereabouts.CHECK,
@@ -76,6 +76,8 @@ CHECKS = (
     jobs.CHECK,
     memory.CHECK,
     suite.CHECK,
+    selinux.CHECK,
+    fstab.CHECK,
     servers.CHECK,
     locking.CHECK,
 )

@@ -67,9 +67,11 @@ def first_step(findings: Iterable[Finding]) -> str | None:
     if not groups:
         return None
     first = groups[0][0]
-    where = f" ({place(first)})" if place(first) else ""
+    seen = f"{first.seen} ({place(first)})" if place(first) else first.seen
+    if first.describes_vm:
+        seen = first.seen.replace("it", place(first), 1)
     count = f" (of {len(groups)} errors)" if len(groups) > 1 else ""
-    return with_label(f"fix first{count}", first.seen + where)
+    return with_label(f"fix first{count}", seen)
 
 
 def place(finding: Finding) -> str:

@@ -235,6 +235,11 @@ class Finding(msgspec.Struct, frozen=True):
         return replace(silence, concerns=vms, code=Code.NO_ANSWER)
 
     @property
+    def describes_vm(self) -> bool:
+        """Whether `seen` is a sentence about its VM, which needs no label."""
+        return bool(self.vm) and not self.node and self.seen.startswith(("it has ", "it uses "))
+
+    @property
     def hinders(self) -> bool:
         """Whether the migrations that it affects are not live, or do harm."""
         return self.impact.hinders

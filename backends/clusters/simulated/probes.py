@@ -511,6 +511,8 @@ _ANSWERS: Mapping[str, Answer] = {
     "corosync links": _links,
     "units at boot": _units_at_boot,
     "mounts at boot": _nothing,
+    "fstab": _nothing,
+    "selinux": lambda *_: "/sys/fs/selinux/enforce:0\n",
     "autostart": _nothing,
     "libvirt-guests": _nothing,
     "managed save": _nothing,

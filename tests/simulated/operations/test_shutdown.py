@@ -21,13 +21,16 @@ from backends.model.commands import node_commands
 from backends.model.errors import BadConfiguration, Refused, WorkflowFailed
 from backends.model.findings import (
     Facts,
+    Finding,
     GuestDevices,
     GuestDisk,
     Probe,
     ProbeResult,
     Report,
     State,
+    Topic,
 )
+from backends.model.impact import AT_RISK
 from backends.model.reboot import Pause
 from backends.model.replace import replace
 from backends.model.resources import Resource
@@ -424,3 +427,10 @@ async def test_a_late_answer_is_waited_for(backend: SmallCluster, probe: str) ->
     backend.answers[probe] = ProbeResult()
     [wait] = (await judge_shutdowns(backend, ["bravo"]))["bravo"].waits
     assert wait.endswith(f"did not respond in time to these checks: {probe}")
+
+
+async def test_a_node_whose_fstab_would_mount_a_disk_twice_stays_up(backend: SmallCluster) -> None:
+    seen = "/etc/fstab mounts /dev/sdb"
+    found = Finding(Topic.STORAGE, "fstab", State.WRONG, seen, node="alpha", impact=AT_RISK)
+    judged = await judge_shutdowns(backend, ["alpha", "bravo"], Report((found,)))
+    assert "noauto" in judged["alpha"].objections[0] and not judged["bravo"].objections

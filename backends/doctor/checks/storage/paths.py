@@ -62,6 +62,8 @@ class Mount(msgspec.Struct, frozen=True):
     fstype: str
     target: str
     is_read_only: bool = False
+    has_labels: bool = False
+    """Whether its files have SELinux labels of their own, or that of the option `context`."""
 
     def known_to(self, libvirt: tuple[int, int] | None) -> bool:
         """Whether this release of libvirt takes the file system for shared."""
@@ -203,8 +205,9 @@ class _Mounts(msgspec.Struct, frozen=True):
 
         @property
         def mount(self) -> Mount:
-            is_read_only = "ro" in (self.options or "").split(",")
-            return Mount(self.source or "", self.kind, self.target or "", is_read_only)
+            options = {each.partition("=")[0] for each in (self.options or "").split(",")}
+            labels = not options.isdisjoint(("context", "seclabel"))
+            return Mount(self.source or "", self.kind, self.target or "", "ro" in options, labels)
 
     filesystems: tuple[Row, ...]
 
