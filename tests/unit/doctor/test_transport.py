@@ -88,6 +88,8 @@ def test_all_reach_all() -> None:
         ),
         ("tcp", "error: authentication failed: authentication failed\n", "auth_tcp"),
         ("tls", "error: authentication failed: authentication failed\n", "saslpasswd2"),
+        ("tls", "error: authentication failed: Failed to verify peer's certificate\n", None),
+        ("tls", "error: authentication failed: TLS handshake failed\n", None),
         (
             "ssh",
             "error: Cannot recv data: Host key verification failed.: Connection reset by peer\n",

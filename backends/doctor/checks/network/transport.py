@@ -311,7 +311,8 @@ def _fixes(context: CheckContext, target: str, uri: str, said: str) -> tuple[Fix
         return (Fix((f"# let libvirt listen on {target}, and let its firewall admit this node",)),)
     if "No route to host" in said or "timed out" in said:
         return _firewall(target, "16509/tcp" if "+tcp" in uri else "16514/tcp")
-    if "uthentication failed" in said or "SASL" in said:
+    # libvirt also calls it a failed authentication if TLS rejects a certificate.
+    if re.search("uthentication failed(?!.*([Cc]ertificate|TLS))|SASL", said):
         daemon = daemon_of(context, target)
         if transport_of(uri) == TCP and (setting := without_authentication(daemon)):
             restart = daemon.restarting(f"systemctl restart {daemon.name}")
