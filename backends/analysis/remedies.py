@@ -7,7 +7,7 @@ from collections.abc import Iterable
 
 from msgspec import Struct
 
-from backends.model.failures import OperationError
+from backends.model.failures import FailedOperation, OperationError
 from backends.model.findings import Finding, State, Topic
 
 
@@ -129,6 +129,9 @@ _REMEDIES = (
 )
 _NO_LOGIN = re.compile("plug status|connect|login|session|timed out", re.IGNORECASE)
 """Fence agents do not distinguish a wrong password from a device that does not answer."""
+_TIMED_OUT = re.compile(
+    "did not (complete|exit) within|^no answer within|^timed out", re.IGNORECASE
+)
 
 
 def _remedy(error: OperationError) -> Remedy | None:
@@ -147,9 +150,20 @@ def fix_for(error: OperationError) -> str | None:
             f"{operation.node} can reach the device"
         )
     if (remedy := _remedy(error)) is None:
-        return None
+        return None if operation.of_fence_device else _fix_for_timeout(operation)
     node = (operation.peer or "the target") if operation.task == "migrate_to" else operation.node
     return f"{remedy.fix.format(node=node)}; see `vmferry doctor --vm {operation.resource}`"
+
+
+def _fix_for_timeout(operation: FailedOperation) -> str | None:
+    if operation.task not in ("monitor", "start", "stop") or not _TIMED_OUT.search(
+        operation.reason
+    ):
+        return None
+    return (
+        f"check the load, the free memory and the storage of {operation.node} at that time; if it "
+        f"was only busy, raise the timeout of the {operation.task} of {operation.resource}"
+    )
 
 
 def findings_for(error: OperationError, findings: Iterable[Finding]) -> list[Finding]:

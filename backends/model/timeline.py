@@ -92,6 +92,8 @@ class Entry(Struct, frozen=True):
     """Whether it ends a temporary maintenance mode, or the constraint of a move."""
     guest_end: str | None = None
     """How the guest had ended before, without Pacemaker's doing, according to QEMU's log."""
+    stall: str | None = None
+    """Of a lost node: that its corosync had got no CPU, according to its own log."""
 
     @property
     def worst(self) -> Severity:

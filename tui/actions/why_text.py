@@ -18,6 +18,7 @@ from backends.history.why.text import (
     author,
     fixes,
     further_failures,
+    name_attempt,
     outage_text,
     saving_text,
     summary,
@@ -128,7 +129,8 @@ def _outcome(past: Explanation, at: float, told: str) -> Iterator[Content]:
     yield from (styled(f"  Fix: {text}") for text in fixes(past, told))
     has_cause = past.event.vm is None and len(past.chain) > 1
     if has_cause and past.chain[-2].text not in past.summary:
-        yield styled(f"  This happened because {past.chain[-2].text}", tone)
+        verb = "was attempted" if name_attempt(past.event, past.chain[-2]) else "happened"
+        yield styled(f"  This {verb} because {past.chain[-2].text}", tone)
     for each in past.remainders:
         yield styled(f"⚠ {each.text}", Tone.WARN)
         if each.key is not None:

@@ -26,7 +26,7 @@ ASK = (
 _LINE = re.compile(rf"([^/:]+)\.log[^:]*:(?:{_ENDED}|{_SIGNALLED})")
 _OTHER_SENDER = re.compile(r"\((?!<unknown|.*virt).+\)|from pid 1\b|^[12]\b")
 """libvirt is not init, and sends neither SIGHUP nor SIGINT."""
-_UNNAMED_SENDER = re.compile(r"from pid (\d+)(?: \(<unknown|\s*$)")
+_UNNAMED_SENDER = re.compile(r"from pid (\d+)(?: \(<unknown| \(\)|\s*$)")
 """QEMU may not be allowed to see libvirt, and a program such as `pkill` has gone by then."""
 _QEMU_ENDS_WITHIN_S = 120.0
 """QEMU has ended this long after the signal."""

@@ -1,8 +1,8 @@
 """When nodes fell silent, were fenced, or had started a VM, from the cluster's logs. Pure.
 
 Pacemaker's records have whole seconds, and show a lost node only after corosync's timeouts. The
-logs only make times exact: no event and no cause rests on them. The words are those of corosync 3
-and of Pacemaker 2.1 and 3.0.
+logs make times exact, and tell whether corosync had stalled. No event rests on them. The words are
+those of corosync 3 and of Pacemaker 2.1 and 3.0.
 """
 
 from __future__ import annotations
@@ -16,9 +16,12 @@ from msgspec import Struct
 from backends.logs.duplicates import Duplicates
 from backends.logs.parser import LineParser
 from backends.model.logs import LogRequest, Source
+from backends.model.text import span_text
 
 _SILENT = 0.9
 """On a calm ring the token rests for a fifth of its timeout. The node fell silent in that time."""
+_GIVEN_UP_WITHIN_S = 15.0
+"""After a stall, the other nodes may still have to agree on the membership, and elect a DC."""
 
 
 class Logged(Enum):
@@ -27,16 +30,18 @@ class Logged(Enum):
     LAST_TOKEN = "(token timed out .|Token has not been received in )([0-9]+) ?ms"
     STARTED = "Result of start operation for ([^ ]+) on [^ ]+: (ok|OK|0 )"
     FENCED = "Peer ([^ ]+) was terminated"
+    STALLED = "(was not scheduled|Process pause detected) [^f]*for ([0-9]+)[.0-9]* ms"
 
 
 class LoggedTime(Struct, frozen=True):
     """`node`: the one that logged it. `name`: the VM that was started, or the node that was
-    fenced."""
+    fenced. `took_s`: the length of a stall, which is logged at its end."""
 
     what: Logged
     at: float
     node: str
     name: str | None = None
+    took_s: float = 0.0
 
 
 def request(since: float) -> LogRequest:
@@ -56,5 +61,16 @@ def parse(node: str, lines: Iterable[str], since: float) -> Iterator[LoggedTime]
                 continue
             if what is Logged.LAST_TOKEN:
                 yield LoggedTime(what, line.at - _SILENT * float(found[2]) / 1000, node)
+            elif what is Logged.STALLED:
+                yield LoggedTime(what, line.at, node, took_s=float(found[2]) / 1000)
             else:
                 yield LoggedTime(what, line.at, node, found[1])
+
+
+def describe_stall(node: str | None, lost_at: float, logged: Iterable[LoggedTime]) -> str | None:
+    """Quote the stall of corosync for which a node was given up, if it has logged one."""
+    for each in logged:
+        is_then = each.at - each.took_s <= lost_at <= each.at + _GIVEN_UP_WITHIN_S
+        if each.what is Logged.STALLED and each.node == node and is_then:
+            return f"its corosync was not scheduled for {span_text(each.took_s)}"
+    return None

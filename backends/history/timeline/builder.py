@@ -10,7 +10,7 @@ from types import MappingProxyType
 from msgspec import Struct
 
 from backends.history.inputs.guest_ends import Ends
-from backends.history.inputs.logged_times import LoggedTime
+from backends.history.inputs.logged_times import LoggedTime, describe_stall
 from backends.history.inputs.partitions import GONE, WENT_ON_ALONE, of_the_cluster, went_on_alone
 from backends.history.inputs.transition import TransitionInput
 from backends.history.timeline.diff import changes, lost_text, rules_on_time
@@ -98,7 +98,7 @@ def ungrouped_timeline(
     noted = _drop_repeated_fencings(changed, fencings)
     noted += [UngroupedEntry(each, _find_input_showing(each.at, decided)) for each in fencings]
     fenced = [each.entry for each in noted if each.entry.kind == FENCED]
-    noted = [replace(each, entry=_mark_cut_off(each.entry, fenced, all_inputs)) for each in noted]
+    noted = [replace(e, entry=_mark_alive(e.entry, fenced, all_inputs, logged)) for e in noted]
     noted += _list_operations(inputs, fencings, decided)
 
     # These two are dated by the events above.
@@ -234,13 +234,18 @@ def _find_already_lost(first: TransitionInput) -> Iterator[Entry]:
             yield Entry(first.at, LOST, Severity.BAD, text, node=name)
 
 
-def _mark_cut_off(
-    entry: Entry, fenced: Sequence[Entry], inputs: Sequence[TransitionInput]
+def _mark_alive(
+    entry: Entry,
+    fenced: Sequence[Entry],
+    inputs: Sequence[TransitionInput],
+    logged: Sequence[LoggedTime],
 ) -> Entry:
-    """Say of a lost node if it was only cut off. To the other nodes, that looks the same as a dead
-    one."""
+    """Say of a lost node if it had only stalled, or was cut off. To the other nodes, that looks the
+    same as a dead one."""
     if entry.kind != LOST:
         return entry
+    if stall := describe_stall(entry.node, entry.at, logged):
+        return replace(entry, text=f"{entry.text}; {stall}", stall=stall)
     later = (each.at for each in fenced if each.node == entry.node and each.at >= entry.at)
     if not went_on_alone(entry.node or "", entry.at, min(later, default=inf), inputs):
         return entry

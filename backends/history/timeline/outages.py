@@ -277,8 +277,8 @@ def _date_by_node_loss(
     outage: Outage, logged: Sequence[LoggedTime], of_nodes: Sequence[Entry]
 ) -> Outage:
     """Correct the beginning of an outage that a lost node caused. A node died when corosync's token
-    last came round. If the node missed the token too, it was only cut off, and its guests ran until
-    it was fenced."""
+    last came round. If the node missed the token too, or had only stalled, its guests ran until it
+    was fenced."""
     noticed, fenced = outage.began, _find_fencing_time(outage, logged, of_nodes)
     earlier = [e.at for e in of_nodes if e.node == outage.node and e.at < noticed - _SAME_S]
     since = max([noticed - NOTICED_S, *earlier])
@@ -288,7 +288,7 @@ def _date_by_node_loss(
     # There is no loss if the node was fenced as a member of the cluster.
     losses = [e for e in of_nodes if (e.kind, e.node, e.at) == (LOST, outage.node, noticed)]
     missed_token = any(e.node == outage.node and abs(e.at - last) <= _ROUND_S for e in tokens)
-    if missed_token or any(each.reason == WENT_ON_ALONE for each in losses):
+    if missed_token or any(each.stall or each.reason == WENT_ON_ALONE for each in losses):
         return outage if fenced is None else replace(outage, began=fenced, recorded=noticed)
     began_by = fenced if losses else None
     if not heard:

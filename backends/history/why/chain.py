@@ -26,7 +26,7 @@ _SAME_S = 120.0
 _SLACK_S = 1.5
 _MINUTE_S = 60.0
 _STANDBY = ("standby", "standby-over")
-_LOSSES = (LOST, FENCED, FENCING_FAILED)
+LOSSES = (LOST, FENCED, FENCING_FAILED)
 
 
 class EventRef(Struct, frozen=True):
@@ -94,7 +94,7 @@ def _find_losses(
 ) -> list[CausalChain]:
     """The losses and fencings of a node among the events that were asked about, or else those with
     the same first cause."""
-    losses = [way for way in own if way[-1].node == node and way[-1].kind in _LOSSES]
+    losses = [way for way in own if way[-1].node == node and way[-1].kind in LOSSES]
     first_causes = [way[0] for way in asked]
     related = [way for way in losses if way[0] in first_causes and not _is_only_unclean(way)]
     return [way for way in related if way in asked] or related
@@ -102,7 +102,7 @@ def _find_losses(
 
 def _is_only_unclean(way: CausalChain) -> bool:
     """Whether a node counts as lost only because a stop had failed, and was then fenced for it."""
-    is_fenced = any(each.kind in _LOSSES for each in way[-1].effects)
+    is_fenced = any(each.kind in LOSSES for each in way[-1].effects)
     return way[-1].kind == LOST and is_fenced and any(each.kind in FAILED_STOPS for each in way)
 
 

@@ -148,7 +148,8 @@ async def _with_decision(
     savings: list[Alternative] = []
     if case.is_harmed:
         slowest_s = slowest_copy_s(case.vm, inputs)
-        if not any(map(fix_for, explanation.errors)):  # More time would not have cured those.
+        # More time would not have cured a known error.
+        if not any(fix_for(each) for each in explanation.errors if each.message):
             doubts += _unproven(chain, slowest_s)
         for what_if in what_ifs(case, chain, slowest_s):
             try:

@@ -19,6 +19,10 @@ _LEADS_TO_STOP_S = 900.0
 _NOT_STOPPED = (
     "Without that file, the agent cannot stop a guest, so it may have kept running on {node}"
 )
+_STALL_FIX = (
+    "look for what stalled {node}, such as swapping, or a snapshot if it is a virtual machine; a "
+    "longer token timeout in corosync.conf tolerates longer stalls, but delays every failover"
+)
 _WHAT = {
     OutageKind.REBOOTED: "was rebooted",
     OutageKind.STOPPED: "was shut down",
@@ -31,30 +35,35 @@ _WHAT = {
 def summary(chain: Sequence[Entry], kept_down: str = "", casualties: Sequence[Outage] = ()) -> str:
     """Say what happened, and why. `chain`: the entries from the first cause to the event itself.
     `kept_down`: what kept the VM from the other nodes."""
+    text = _describe(chain, kept_down, casualties)
+    stalled = (each for each in chain if each.stall and each.stall not in text)
+    return text + "".join(f". {each.node} was lost after {each.stall}" for each in stalled)
+
+
+def _describe(chain: Sequence[Entry], kept_down: str, casualties: Sequence[Outage]) -> str:
     event = chain[-1]
     outage = outage_of(event)
     what = f"{event.text}{author(event)}" if outage is None else outage_text(outage)
     if casualties:
         vms = dict.fromkeys(each.vm for each in casualties)
         if stops := [each for each in chain[:-1] if each.kind in FAILED_STOPS]:
-            what = f"{what}, because {stops[-1].text}"
+            what = f"{what}{_link(event, stops[-1])} {stops[-1].text}"
         return f"{what}. {CASUALTIES} {', '.join(vms)}"
     if (witness := find_guest_end(chain)) is not None:
         return _explain_guest_end(what, witness, chain, kept_down)
-    if outage is not None:
-        if outage.kind is OutageKind.LOST:
-            reason = _explain_loss(chain, outage, kept_down)
-            return what if reason is None else f"{what}, because {reason}"
-        if event.kind in ("started", "stopped") and event.reason:
-            what = f"{what}; {event.reason}"
+    if outage is not None and outage.kind is OutageKind.LOST:
+        reason = _explain_loss(chain, outage, kept_down)
+        return what if reason is None else f"{what}, because {reason}"
 
+    # This comes last, or the reason for a stop would be read as that for a power cut.
+    how = ""
+    if outage is not None and event.kind in ("started", "stopped") and event.reason:
+        how = f"; {event.reason}"
     cause = _find_cause(chain, outage)
     if cause is None:
-        return what
-    if event.kind.startswith(COPIES) and outage is None and not _can_fail_migration(cause):
-        # A plain "because" would blame it for how the migration ended.
-        return f"{what}. The migration began because {cause.text}{author(cause)}"
-    text = f"{what}, because {cause.text}{author(cause)}{_describe_earlier_cause(cause, chain)}"
+        return what + how
+    link = _link(event, cause) if outage is None else ", because"
+    text = f"{what}{link} {cause.text}{author(cause)}{_describe_earlier_cause(cause, chain)}{how}"
     if outage is not None and outage.recorded is None and _lacked_config_file(cause):
         return f"{text}. {_NOT_STOPPED.format(node=cause.node)}"
     return text
@@ -180,16 +189,30 @@ def failed_since(explanation: Explanation) -> bool:
 def fixes(explanation: Explanation, told: str = "") -> tuple[str, ...]:
     """Return what to do about its errors, unless that is in `told`; for one that came on several
     nodes, on the first."""
-    by_message = {error.message: fix_for(error) for error in reversed(explanation.errors)}
+    by_cause: dict[str, list[str]] = {}
     for error in explanation.errors:
-        if (fix := fix_for(error)) and fix in told:
-            by_message[error.message] = None
-    return tuple(dict.fromkeys(filter(None, reversed(by_message.values()))))
+        if fix := fix_for(error):
+            by_cause.setdefault(error.message or error.operation.task, []).append(fix)
+    found = [own[0] for own in by_cause.values() if not any(fix in told for fix in own)]
+    found += [_STALL_FIX.format(node=each.node) for each in explanation.chain if each.stall]
+    return tuple(dict.fromkeys(found))
 
 
-def _can_fail_migration(cause: Entry) -> bool:
-    """Return whether a migration can fail because of it: what made Pacemaker begin one does not."""
-    return cause.kind in ENDED or cause.severity is Severity.BAD
+def _link(event: Entry, cause: Entry) -> str:
+    attempt = name_attempt(event, cause)
+    return f". The {attempt} was attempted because" if attempt else ", because"
+
+
+def name_attempt(event: Entry, cause: Entry) -> str | None:
+    """Return the action that has failed, if `cause` is only why Pacemaker tried it. Of the recorded
+    events, only the loss of one of its nodes makes an action fail."""
+    task, _, result = event.kind.partition("-")
+    if result not in ("failed", "timed-out", "open"):
+        return None
+    if not event.kind.startswith((*COPIES, "migration-")):
+        return task
+    ends = (event.node, event.target, event.error and event.error.operation.peer)
+    return None if cause.kind in ENDED and cause.node in ends else "migration"
 
 
 def _describe_earlier_cause(cause: Entry, chain: Sequence[Entry]) -> str:

@@ -84,6 +84,7 @@ def test_a_guest_has_ended_before_qemu_has_freed_its_memory(sender: str, reason:
     ("sender", "reason", "ending"),
     [
         (" (<unknown process>)", "shutdown", "by itself, or a program (pid 57) had ended it"),
+        (" ()", "shutdown", "by itself, or a program (pid 57) had ended it"),
         ("", "shutdown", "by itself, or a program (pid 57) had ended it"),
         (" (/usr/sbin/libvirtd)", "shutdown", "by itself"),
         (" (<unknown process>)", "destroyed", "as `virsh destroy` does"),

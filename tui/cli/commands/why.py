@@ -20,6 +20,7 @@ from backends.history.gaps import is_out_of_reach, missing_records, no_events_te
 from backends.history.protocol import HasHistory
 from backends.history.record import ClusterHistory
 from backends.history.why.advice import advisable
+from backends.history.why.chain import LOSSES
 from backends.history.why.explain import explain, recorded_name
 from backends.history.why.latest import explain_latest
 from backends.history.why.placement import explain_placement
@@ -177,7 +178,8 @@ def _state_parts(
         now = replace(now, text="placement:")
     state = placement_parts(now, verbose=screen.verbose)
     summary = summary_parts(omit_offered(past, causes), screen.printed, current_time())
-    if past.failures or (past.outage is not None and past.outage.vm == now.subject):
+    is_lost = any(each.kind in LOSSES and each.node == now.subject for each in past.chain)
+    if is_lost or past.failures or (past.outage is not None and past.outage.vm == now.subject):
         return [*summary, *state]
     return [*state, *summary]
 
