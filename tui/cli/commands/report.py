@@ -60,7 +60,8 @@ def report(session: Session, file: Path, since: str, archive: bool) -> int:
     """Write a Markdown report to FILE. If FILE is `-`, the report goes to standard output.
 
     The report lists the current problems, the nodes and VMs, what happened and why, the findings of
-    `vmferry doctor`, and the commands that vmferry sent. Passwords are left out of the report.
+    `vmferry doctor`, and the commands that vmferry sent. Passwords are masked where vmferry
+    recognizes them, so read the report before you send it.
     Nothing is changed on the cluster, and an existing FILE is not overwritten.
 
     With --archive, FILE also contains the CIB, the scheduler's input files, the fencing history,
