@@ -182,7 +182,7 @@ def test_a_node_is_not_empty_while_its_storage_stops(settled_lab: Lab, run: Run)
 def test_a_node_is_not_empty_with_a_domain_of_its_own(settled_lab: Lab, run: Run) -> None:
     settled_lab.run("charlie", "virsh", "create", "--paused", "/dev/stdin", stdin=SCRATCH)
     try:
-        with pytest.raises(AssertionError, match="scratch runs on charlie"):
+        with pytest.raises(AssertionError, match="scratch is running on charlie"):
             run("evacuate charlie")
     finally:
         settled_lab.run("charlie", "virsh", "destroy", "scratch")
