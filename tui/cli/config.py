@@ -57,8 +57,8 @@ from backends.model.migration import DEFAULT_POLICY, MigrationPolicy, parse_paus
 from backends.model.other_cib import OtherCib
 from backends.model.replace import replace
 from backends.pacemaker.agents import Agent
-from tui.cli.report_names import names_file
-from tui.cli.ssh_hosts import configured_hosts
+from tui.cli.report_names import host_in, names_file
+from tui.cli.ssh_hosts import is_configured
 
 if TYPE_CHECKING:
     from backends.history.report.contents import ReportContents
@@ -250,14 +250,15 @@ def _find_report(options: Options, configuration: Configuration) -> Path | None:
     if "-" in options.hosts:
         fix = "save it in a file first, for example with `cibadmin --query > cib.xml`"
         raise BadConfiguration("a report cannot be read from standard input", fix=fix)
-    files = [word for word in options.hosts if names_file(word)]
-    if not files:
-        return None
-    hosts = set(configured_hosts(options.ssh_config))
+    hosts: set[str | None] = set()
     for table in configuration.clusters.values():
         if isinstance(listed := table.get("hosts"), list):
-            hosts.update(map(str, listed))
-    files = [word for word in files if word not in hosts]
+            hosts.update(host_in(str(each)) for each in listed)
+
+    def is_host(host: str | None) -> bool:
+        return host is not None and (host in hosts or is_configured(host, options.ssh_config))
+
+    files = [word for word in options.hosts if names_file(word) and not is_host(host_in(word))]
     if files and len(options.hosts) > 1:
         raise click.UsageError(
             f"{files[0]} is a report, so it cannot be combined with another HOST or file. "

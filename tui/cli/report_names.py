@@ -16,5 +16,11 @@ def names_file(word: str) -> bool:
     """Whether the word is spelt like a file. `alpha/` and `DOMAIN/user@alpha` are hosts."""
     if word.startswith("ssh://"):
         return False
+    host = host_in(word)
+    return host is None or bool(_ENDING.search(host.lower()))
+
+
+def host_in(word: str) -> str | None:
+    """The word without `user@`; `None` if it is a path."""
     host = word.rstrip("/").rpartition("@")[2]
-    return bool(_PATH.match(word) or "/" in host or _ENDING.search(host.lower()))
+    return None if _PATH.match(word) or "/" in host else host

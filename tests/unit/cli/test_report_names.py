@@ -45,13 +45,17 @@ def test_a_folder_does_not_take_the_name_of_a_host(home, monkeypatch):
     ("file", "text"),
     [
         (".ssh/config", "Host a.xml"),
+        (".ssh/config", "Host *.xml !b.xml\nHost * b* *.*"),
         (".config/vmferry/config.toml", '[clusters.a]\nhosts = ["a.xml"]'),
     ],
 )
 def test_a_configured_host_keeps_its_name(home, file, text):
     (home / file).parent.mkdir(parents=True)
     (home / file).write_text(text)
-    assert resolve(Options(hosts=("a.xml",))).hosts == ("a.xml",)
+    for host in ("a.xml", "root@a.xml"):
+        assert resolve(Options(hosts=(host,))).hosts == (host,)
+    for report in ("./a.xml", "./root@a.xml", "b.xml"):
+        assert resolve(Options(hosts=(report,))).report == Path(report)
 
 
 @pytest.mark.parametrize(
