@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import StrEnum
 
 from backends.analysis.op_history import failed_migration, places
-from backends.model.cluster import NODE_IS_SILENT, VM, Cluster, Node, NodeState, VMState
+from backends.model.cluster import IS_SLOW, NODE_IS_SILENT, VM, Cluster, Node, NodeState, VMState
 from backends.model.commands.resource_commands import HELD
 
 _NODE_WORDS = {
@@ -149,7 +149,8 @@ def describe_silence(source: str, node: str | None, reason: str) -> str:
     if node and reason == NODE_IS_SILENT:
         return f"{node} is not responding"
     where = f" on {node}" if node else ""
-    return f"{source}{where} is not responding: {reason}"
+    how = "slow to respond" if reason == IS_SLOW else f"not responding: {reason}"
+    return f"{source}{where} is {how}"
 
 
 def unmanaged_text(cluster: Cluster, vm: VM) -> str:

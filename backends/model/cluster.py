@@ -98,6 +98,7 @@ class Preparation(StrEnum):
 
 NODE_IS_SILENT = "the node is not responding"
 """The reason why a service cannot be reached, if its whole node cannot."""
+IS_SLOW = "it is slow to respond"
 LIBVIRT_HUNG_AFTER_S = 15.0
 """A libvirt that has been slow for this long counts as hung."""
 

@@ -413,8 +413,7 @@ def _judge_live_migration(vm: VMResource) -> LiveMigration:
         )
     if vm.allow_migrate:
         return LiveMigration(True)
-    reason = f"allow-migrate is {vm.allow_migrate_said or 'not set'} on it"
-    return LiveMigration(False, reason)
+    return LiveMigration(False, f"allow-migrate is {vm.allow_migrate_said or 'not set'}")
 
 
 def _judge_state(

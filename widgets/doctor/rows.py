@@ -202,7 +202,9 @@ def row(entry: Entry, found: Examination, *, checklist: bool, narrow: bool = Fal
         return (_state(WAITS), Cell(""), what, _cut(entry.waiting.vm), Cell(entry.waiting.what))
     trouble = entry.state in TROUBLE
     if not trouble and not checklist:
-        count = Cell(f"{len(entry.findings)} check{'s' if len(entry.findings) > 1 else ''}")
+        checks, do = ("checks", "do") if entry.findings[1:] else ("check", "does")
+        unused = f" {do} not apply" if entry.state is State.NOT_USED else ""
+        count = Cell(f"{len(entry.findings)} {checks}{unused}")
         return (_state(MARKS[entry.state]), Cell(""), count, Cell(""), _topics(entry))
     state, what = _state(MARKS[entry.state]), _check(entry.findings[0], narrow=narrow)
     if entry.inner:

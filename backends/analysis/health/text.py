@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from math import inf
 
 from backends.analysis.health.problems import Health, Problem, ProblemKind, Step
 from backends.model.cluster import Cluster
-from backends.model.text import span_text
+from backends.model.text import moment_text, span_text
 
 _TOGETHER_S = 30.0
 
@@ -23,8 +24,7 @@ def headline(health: Health, cause: Problem, now: float) -> str:
         return cause.text
     if cause.kind is not ProblemKind.DOWN:
         return f"{cause.text}: {len(down)} VM{'s' * (len(down) > 1)} down{_span(down[0], now)}"
-    who = f"{len(down)} VMs are" if len(down) > 1 else f"{cause.vm} is"
-    return f"{who} DOWN{_span(down[0], now)}{cause.reason and f': {cause.reason}'}"
+    return f"{_down_since(down, now)}{cause.reason and f': {cause.reason}'}"
 
 
 def unnamed(health: Health, cause: Problem) -> Sequence[Problem]:
@@ -35,7 +35,7 @@ def unnamed(health: Health, cause: Problem) -> Sequence[Problem]:
 
 
 def casualty_text(down: Problem, now: float) -> str:
-    return f"{down.vm} is DOWN{_span(down, now)}"
+    return _down_since([down], now)
 
 
 def casualties_text(down: Sequence[Problem], now: float) -> str:
@@ -64,6 +64,15 @@ def details(health: Health, cause: Problem, now: float) -> Iterator[str]:
         yield f"down: {casualties_text(down, now)}"
     if cause.meaning:
         yield cause.meaning
+
+
+def _down_since(down: Sequence[Problem], now: float) -> str:
+    """Without a time, unless they went down together."""
+    first, last = down[0], down[-1]
+    who, verb = (f"{len(down)} VMs", "are") if down[1:] else (first.vm, "is")
+    if first.since is None or (last.since or inf) - first.since > _TOGETHER_S:
+        return f"{who} {verb} DOWN"
+    return f"{who} DOWN since {moment_text(first.since, now)}{' or earlier' * first.or_earlier}"
 
 
 def _span(down: Problem, now: float) -> str:

@@ -55,7 +55,7 @@ class TimeLeft(Struct, frozen=True):
     most_s: float | None
     """An upper bound for the memory that is left now. The guest may add to it."""
     text: str
-    """Such as `about 0:12 left`, `at least 0:12 left` or `at most 6:44 left in this pass`."""
+    """Such as `about 0:12 left`, `at least 0:12 left` or `under 6:44 left (first copy)`."""
     short: str
     """The same where there is little room, such as `~0:12 left` or `≤6:44 this pass`."""
 
@@ -128,7 +128,7 @@ def estimate_time_left(migration: Migration) -> TimeLeft | None:
     if most_s is None:
         return None
     time = duration_text(most_s)
-    return TimeLeft(least_s, most_s, f"at most {time} left in this pass", f"≤{time} this pass")
+    return TimeLeft(least_s, most_s, f"under {time} left (first copy)", f"≤{time} this pass")
 
 
 def _rest_of_pass_s(migration: Migration) -> float | None:

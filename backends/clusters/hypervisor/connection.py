@@ -170,6 +170,8 @@ class LibvirtConnection:
         if error.get_error_code() in _NOT_PERMITTED:
             fix = "use --sudo, log in as root, or add the login to the group libvirt"
             return NotPermitted(f"libvirt refuses this login: {error}", where=self._node, fix=fix)
+        if "client socket is closed" in str(error):  # Its code is that of any internal error.
+            return Unreachable("the connection to libvirt was lost", where=self._node)
         return Unreachable(f"libvirt: {error}", where=self._node)
 
     def _gone(self) -> Unreachable:

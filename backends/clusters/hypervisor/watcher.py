@@ -33,6 +33,7 @@ from backends.clusters.ssh import Host
 from backends.clusters.ssh.backoff import Backoff
 from backends.model import daemons
 from backends.model.cluster import (
+    IS_SLOW,
     LIBVIRT_HUNG_AFTER_S,
     NODE_IS_SILENT,
     HypervisorState,
@@ -401,7 +402,7 @@ class Watcher:
         while not await self._is_node_answering():
             self._fail(Unreachable(NODE_IS_SILENT, where=self._node))
             await asyncio.sleep(LATE_AFTER_S)
-        self._fail(TimedOut("it is slow to respond", where=self._node), is_late=True)
+        self._fail(TimedOut(IS_SLOW, where=self._node), is_late=True)
         await asyncio.sleep(max(LATE_AFTER_S, hung_at - time.monotonic()))
         fix = "check whether a guest's storage is hung, or a start waits for a lease"
         what = "the node is responding, but a call to libvirt is hanging"

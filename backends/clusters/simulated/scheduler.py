@@ -310,7 +310,7 @@ def why_not_live(state: State, guest: Guest, target: str) -> str | None:
     if guest.changed:
         return _CHANGED
     if not guest.allow_migrate:
-        return "allow-migrate is not set on it"
+        return "allow-migrate is not set"
     for companion in guest.companions:
         return f"it depends on {companion}, which cannot move live"
     for clone in guest.needs:

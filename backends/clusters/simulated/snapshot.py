@@ -63,7 +63,7 @@ _PHASES = {
 _AT_REST = (VMState.RUNNING, VMState.FAILED, VMState.BLOCKED)
 _LIBVIRT_UP = LibvirtStatus(HypervisorState.UP, libvirt=LIBVIRT, emulator=QEMU)
 _LIVE = LiveMigration(True)
-_NOT_LIVE = LiveMigration(False, "allow-migrate is not set on it")
+_NOT_LIVE = LiveMigration(False, "allow-migrate is not set")
 
 
 class SnapshotBuilder:

@@ -23,7 +23,7 @@ from backends.operations.checks.safeguards import Safeguard, Safeguards
 from backends.operations.checks.turns import describe_risks
 
 _OPTION_TEXTS = {
-    AUTO_CONVERGE: "auto-converge, which throttles the guest if necessary",
+    AUTO_CONVERGE: "auto-converge (which throttles the guest if necessary)",
     PARALLEL: "parallel streams",
 }
 
@@ -98,7 +98,7 @@ def _describe_tuning(planned: Sequence[Safeguard]) -> Iterator[str]:
     """Yield which VMs get which temporary migration options."""
     for text, names in _group_by_text({each.vm: _tuning_text(each) for each in planned}):
         if text:
-            yield f"for this move only, vmferry gives {names} {text}"
+            yield f"for this move only, vmferry turns on {text} for {names}"
 
 
 def _describe_protection(planned: Sequence[Safeguard], exposed: Sequence[str]) -> Iterator[str]:

@@ -23,6 +23,7 @@ from backends.model.cluster import (
 from backends.model.findings import Facts, ProbeResult
 from backends.model.replace import replace
 from backends.model.resources import Resource
+from backends.model.text import clock_text
 from support.cli.still_backend import StillBackend
 
 NODES = tuple(Node(name, name, NodeState.ONLINE) for name in ("alpha", "bravo"))
@@ -74,7 +75,8 @@ def test_a_start_that_fails_everywhere_needs_no_history(vmferry, words):
     vm = VM("gitlab", VMState.STOPPED, history=(stop,))
     said = vmferry(*words, on=StillBackend(replace(WELL, vms=(vm,), failures=failures))).out
     first = next(line for line in said.splitlines() if "gitlab" in line)
-    assert "gitlab is DOWN for at least 90 s: start of gitlab failed on bravo: not qcow2" in first
+    assert f"gitlab DOWN since {clock_text(9_910.0)} or earlier: start of gitlab failed on" in first
+    assert "failed on bravo: not qcow2" in first
     assert "also failed on alpha" in first and "vmferry cleanup gitlab" in said
 
 
@@ -152,7 +154,7 @@ def starting(for_s, lease="", **more):
 )
 def test_a_guest_is_down_while_its_start_waits(vmferry, words, lease, cause):
     first = vmferry(*words, on=starting(100, lease)).out.splitlines()[0]
-    assert f"gitlab is DOWN for at least 100 s: the start on alpha {cause}" in first
+    assert f"DOWN since {clock_text(9_900.0)} or earlier: the start on alpha {cause}" in first
 
 
 @pytest.mark.parametrize(("for_s", "runs", "down"), [(2, False, 0), (99, True, 0), (99, False, 1)])

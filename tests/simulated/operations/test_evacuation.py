@@ -145,7 +145,7 @@ async def test_a_vm_that_prefers_the_node_does_not_fail_back(
     """`vpn` prefers alpha by more than its stickiness."""
     done = (await carry_out(evacuate, backend, "alpha", VM_BY_VM, journal))[-1]
     assert "vpn keeps its constraint" in done.text
-    assert "legacy-erp stays on alpha: allow-migrate is not set on it" in done.text
+    assert "legacy-erp stays on alpha: allow-migrate is not set" in done.text
     assert place(backend, "vpn") == "charlie" and found(backend, "vpn").constraints
     again = await plan_evacuation(backend, "alpha")
     assert {leaving.vm for leaving in again.vms} == {"legacy-erp"}

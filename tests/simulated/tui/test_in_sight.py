@@ -93,7 +93,7 @@ async def test_the_details_of_a_migration_show_how_its_memory_has_shrunk(backend
 
 async def test_a_vm_that_is_down_comes_before_the_node_that_took_it_down(journal):
     async with at_the_app(SimulatedBackend(2, 6, 1, 0, "node-loss"), journal) as operator:
-        header = r"quorum  ✖ db-replica is DOWN for \d+ s: anti-colocated with db-primary"
+        header = r"quorum  ✖ db-replica DOWN since [\d:]+: anti-colocated with db-primary"
         await operator.until(lambda: matches(operator, header), "the header", step_s=3)
         assert operator.sees("✖ db-replica DOWN") and operator.sees("last fenced")
         assert not operator.sees("unreachable")

@@ -14,7 +14,7 @@ async def test_a_failed_fencing_leads_to_its_confirmation(journal):
         await operator.until_sees("fencing of delta FAILED: 6 VMs down for", step_s=2)
         await operator.until_sees("only then confirm the fencing (F)")
         await operator.press("3")
-        await operator.until_sees("proxy-24 is DOWN for")
+        await operator.until_sees("proxy-24 DOWN since")
         await operator.press("F")
         await operator.until_sees("ONLY CONFIRM THIS IF")
 

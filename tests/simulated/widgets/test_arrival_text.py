@@ -54,4 +54,4 @@ async def test_a_copy_that_comes_late_is_told_with_one_number() -> None:
 async def test_in_the_first_pass_the_time_left_is_a_rough_one() -> None:
     told = await told_of(replace(COPY, iteration=1, eta_s=None, remaining_bytes=1 << 30))
     assert "≤0:10 this pass" in told
-    assert "time         at most 0:10 left in this pass" in told
+    assert "time         under 0:10 left (first copy)" in told

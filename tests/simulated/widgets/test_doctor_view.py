@@ -131,7 +131,7 @@ async def test_the_worst_is_first_and_what_is_alike_is_told_together() -> None:
         assert "1:05 ago" in reader.line("Doctor")
         assert "▸ 2 VMs" in reader.line("on-fail")
         assert reader.line("✔ ok").endswith("names")
-        assert reader.line("· not used").endswith("locking (manager)")
+        assert reader.line("1 check does not apply").endswith("locking (manager)")
 
 
 async def test_the_selected_one_says_what_was_seen_where_why_and_the_fix_of_its_family() -> None:

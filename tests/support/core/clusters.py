@@ -26,7 +26,7 @@ def vm(
         domain=name,
         node=node,
         nodes=nodes if nodes is not None else ((node,) if node else ()),
-        live_migration=LiveMigration(live, None if live else "allow-migrate is not set on it"),
+        live_migration=LiveMigration(live, None if live else "allow-migrate is not set"),
         migrate_to_timeout_s=120.0,
         history=history,
     )

@@ -107,7 +107,7 @@ def test_no_bound_is_false(name):
     first_pass_s = max(each.elapsed_s for each in seen if each.iteration == 1)
     for each in seen:
         left = forecast_copy(each).time_left
-        if left and "at most" in left.text:
+        if left and "under" in left.text:
             assert first_pass_s - each.elapsed_s <= 1.2 * left.most_s  # The link wavers.
         elif left and "at least" in left.text:
             assert left.least_s <= RECORDINGS[name].took_s - each.elapsed_s

@@ -70,7 +70,7 @@ def test_no_bound_turns_out_to_be_false(name, backing):
         assert pass_ends_s[each.iteration] - each.elapsed_s <= left.most_s
         if left.least_s:  # It is still shown until the next sample.
             assert each.elapsed_s + 1 + left.least_s <= LASTED_S.get(name, float("inf"))
-        assert ("at most" in left.text) == left.text.endswith("in this pass") == ("≤" in left.short)
+        assert ("first copy" in left.text) == ("≤" in left.short) <= (each.iteration == 1)
 
 
 @pytest.mark.parametrize("backing", BACKINGS)
@@ -98,7 +98,7 @@ def test_the_bar_and_the_time_leave_out_empty_memory():
     seen = copies("half-empty")
     percents = [each.percent for each in seen]
     assert percents == sorted(percents) and percents[-1] > 85
-    assert progress_text(seen[2]) == "pass 1, 3 % of 288 MiB, at most 0:52 left in this pass"
+    assert progress_text(seen[2]) == "pass 1, 3 % of 288 MiB, under 0:52 left (first copy)"
 
 
 def test_a_guest_that_writes_too_fast_has_no_time_left():

@@ -18,7 +18,7 @@ from backends.model.replace import replace
 from support.doctor.cases import make, resource, vm
 from support.storage.cases import disk, domain, place, places
 
-COLD = replace(vm(), live_migration=LiveMigration(False, "allow-migrate is not set on it"))
+COLD = replace(vm(), live_migration=LiveMigration(False, "allow-migrate is not set"))
 VM = (
     '<primitive id="web1" class="ocf" provider="heartbeat" type="VirtualDomain">'
     '<instance_attributes id="i"><nvpair id="n" name="config" value="/etc/web1.xml"/>'

@@ -29,7 +29,7 @@ def judge(context: CheckContext) -> Iterator[Finding]:
     for node in cluster.nodes:
         if names := [domain.name for domain in node.unmanaged_domains]:
             seen = f"Pacemaker does not manage {all_of(names)}"
-            why = "no evacuation moves such a guest, and it ends when its node goes down"
+            why = "evacuations skip such guests, and they stop with their node"
             fixes = tuple(map(_advise_adoption, names))
             yield Finding(
                 Topic.NODE,

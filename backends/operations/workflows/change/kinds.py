@@ -92,7 +92,7 @@ SPECS: Mapping[ChangeKind, ChangeSpec] = {
         word="STOP",
         hazard="stop {0}",
         warning_for_several="These guests will stay off until you start them.",
-        warning="This shuts down the guest of {0}. Pacemaker will not start it again.",
+        warning="This shuts down {0}. Pacemaker will not start it again.",
     ),
     ChangeKind.RESTART: ChangeSpec(
         label="Restart",
@@ -228,7 +228,7 @@ SPECS: Mapping[ChangeKind, ChangeSpec] = {
         no_undo="Pacemaker forgets its operation history and its failures",
     ),
     ChangeKind.PREFER: ChangeSpec(
-        label="Prefer its node",
+        label="Prefer current node",
         title="Make {0} prefer a node",
         doing="making {0} prefer a node",
         title_with_node="Make {0} prefer {1}",
@@ -247,7 +247,7 @@ SPECS: Mapping[ChangeKind, ChangeSpec] = {
         no_undo=_EXPIRED,
     ),
     ChangeKind.BAN: ChangeSpec(
-        label="Ban from its node",
+        label="Ban from current node",
         title="Ban {0} from a node",
         doing="banning {0} from a node",
         title_with_node="Ban {0} from {1}",
