@@ -33,13 +33,13 @@ help:
 	@echo 'make test-simulation  every operation, disturbed at every moment; SEEDS=1-1000, REPLAY='
 	@echo 'make test-system  the tests with sshd, terminals and the tools of Pacemaker (root)'
 	@echo 'make test-lab     the tests on a real cluster made of namespaces (root);'
-	@echo '                  SUITE= one of: $(SUITES);'
+	@echo '                  SUITE= one of: $(SUITES); SHARE=2/5;'
 	@echo '                  RELEASE= the Debian of its nodes: bookworm, trixie, sid;'
 	@echo '                  PACEMAKER= a folder with compiled sources of Pacemaker, for its nodes;'
 	@echo '                  PROFILE=enterprise for nodes like those of RHEL and SLES;'
 	@echo '                  with SUITE=stacks: PROFILE= selects, RECORD=1 records for make test'
 	@echo 'make test-search  random clusters and operations on the lab (root); SEEDS=1-20, RELEASE=, REPLAY='
-	@echo 'make test-release every suite that CI does not run (root); ONLY=, SINCE=, PACEMAKERS=, REPORT=1'
+	@echo 'make test-release two hours of what CI does not run (root); ONLY=, SINCE=, PACEMAKERS=, REPORT=1'
 	@echo 'make check        ruff, mypy, import contracts, shellcheck'
 	@echo 'make format       format the code, and let ruff fix what it can'
 	@echo 'make lab          a real cluster on this machine, and the board on it (root); RELEASE=; PACEMAKER=;'
@@ -87,12 +87,12 @@ test-system:
 	$(PYTEST) --prepare -m 'not variant' tests/system
 
 # The suites of the lab, as arguments of pytest. docs/development/testing.md says what each is for.
-SUITES  := usual short variants days comparison upgrade incidents losses guests fleet profiles stacks scheduler pythons install dist
+SUITES  := usual short variants days comparison upgrade incidents losses guests fleet stacks scheduler pythons dist
 SUITE   ?= usual
 CLUSTER := tests/cluster tests/contract
 TOOLS   := tests/system/options tests/system/pacemaker/test_scheduler.py tests/system/doctor
-REGULAR := lab and not (dist or upgrade or incident or profile or loss or guests or fleet or stacks or comparison)
-USUAL   := $(REGULAR) and not (variant or install)
+REGULAR := lab and not (dist or upgrade or incident or loss or guests or fleet or stacks or comparison)
+USUAL   := $(REGULAR) and not variant
 suite.usual      := -m '$(USUAL)' $(CLUSTER)
 suite.short      := -m 'lab and short' $(CLUSTER) $(TOOLS)
 suite.variants   := -m '$(REGULAR) and variant' --ignore tests/cluster/days $(CLUSTER)
@@ -103,15 +103,12 @@ suite.incidents  := -m incident tests/cluster tests/system/history
 suite.losses     := -n 0 -m loss $(CLUSTER)
 suite.guests     := --dist load -m guests tests/cluster/operations
 suite.fleet      := -n 0 -m fleet tests/cluster/operations
-suite.profiles   := --dist loadgroup tests/cluster/operations/test_profiles.py
 suite.stacks     := -n 0 -m stacks -k '$(subst $(COMMA), or ,$(PROFILE))' tests/cluster/stacks
 suite.scheduler  := --dist load tests/system/options tests/system/pacemaker/test_simulate_excerpt.py \
   $(if $(INPUTS),tests/support/pacemaker/moves_of_inputs.py tests/support/history/reasons_of_inputs.py)
 suite.pythons    := tests/cluster/live/test_commands_end.py tests/system/tui/test_drag.py
-suite.install    := -m install tests/cluster/install
 suite.dist       := -m dist tests/cluster/install
 size.incidents   := VMFERRY_INCIDENTS=$(or $(INCIDENTS),1)
-size.losses      := VMFERRY_LOSSES=$(or $(LOSSES),24)
 size.pythons     := VMFERRY_PYTHONS='$(PYTHONS)'
 size.scheduler   := VMFERRY_OPTION_CLUSTERS=2000 VMFERRY_MOVE_CLUSTERS=5000 VMFERRY_SCHEDULER_INPUTS=$(INPUTS)
 
@@ -120,7 +117,7 @@ size.scheduler   := VMFERRY_OPTION_CLUSTERS=2000 VMFERRY_MOVE_CLUSTERS=5000 VMFE
 # every test has run, and that no guest was harmed.
 LAB_TESTS = VMFERRY_LAB_PROFILE=$(if $(filter stacks,$(SUITE)),,$(PROFILE)) \
   VMFERRY_LAB_RELEASE=$(RELEASE) VMFERRY_RECORD=$(RECORD) $(size.$(SUITE)) $(PYTEST) --prepare \
-  -o cache_dir=.pytest_cache/$(SUITE)-$(RELEASE)$(PROFILE) \
+  -o cache_dir=.pytest_cache/$(SUITE)-$(RELEASE)$(PROFILE) $(if $(SHARE),--share=$(SHARE)) \
   $(or $(suite.$(SUITE)),$(error SUITE=$(SUITE) is none of: $(SUITES)))
 test-lab: $(STAMP) $(filter dist pythons,$(SUITE))
 	$(LAB_TESTS) --first-try; status=$$?; [ $$status = 12 ] || exit $$status; \

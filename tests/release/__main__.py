@@ -1,7 +1,8 @@
-"""Runs each suite that CI does not. What has passed on this commit is not repeated."""
+"""Runs the suites of a release. What has passed on this commit is not repeated."""
 
 import argparse
 import os
+import shlex
 import subprocess
 import sys
 import time
@@ -11,7 +12,7 @@ import msgspec
 
 from release.ledger import WHOLE_SUITE, Ledger
 from release.plugin import VARIABLE
-from release.suites import SUITES
+from release.suites import REGULAR, SUITES
 
 FOLDER = Path(".release").resolve()
 
@@ -30,16 +31,17 @@ def main() -> int:
     except KeyboardInterrupt:
         print("Interrupted. The same command continues.")
     for name, ledger in ledgers.items():
-        print(f"{name:18} {ledger.describe()}")
+        if name in REGULAR or name in given.only or ledger.read():
+            print(f"{name:18} {ledger.count_minutes():3.0f} min  {ledger.describe()}")
     return 0 if all(WHOLE_SUITE in ledgers[name].list_passed() for name in given.only) else 1
 
 
 def _parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m release", description=__doc__)
     add = parser.add_argument
-    add("--only", type=_parse_names, default=list(SUITES), help="run only these suites")
+    add("--only", type=_parse_names, default=list(REGULAR), help="run these entries instead")
     add("--since", default="HEAD", help="count the results of this commit and later ones")
-    add("--pacemakers", type=Path, help="a folder with compiled sources in 2.1.2/ and 2.1.11/")
+    add("--pacemakers", type=Path, help="a folder with compiled sources in 2.1.2/")
     add("--report", action="store_true", help="run nothing, and print the results")
     return parser.parse_args()
 
@@ -68,14 +70,13 @@ def _run(name: str, ledger: Ledger, pacemakers: Path | None) -> None:
     if pacemakers is None and "{pacemakers}" in SUITES[name]:
         print(f"{name} needs PACEMAKERS=, see docs/development/testing.md")
         return
-    command = ["make", *(word.format(pacemakers=pacemakers) for word in SUITES[name].split())]
+    command = ["make", *(word.format(pacemakers=pacemakers) for word in shlex.split(SUITES[name]))]
     environment = {**os.environ, VARIABLE: msgspec.json.encode(ledger).decode()}
-    print("==", *command, flush=True)
+    print("==", shlex.join(command), flush=True)
     began = time.monotonic()
     ended = subprocess.run(command, env=environment, stdin=subprocess.DEVNULL, check=False)
-    ledger.add(WHOLE_SUITE, has_passed=ended.returncode == 0)
-    minutes = (time.monotonic() - began) / 60
-    print(f"== {name}: {ledger.describe()}, after {minutes:.0f} min", flush=True)
+    ledger.add(WHOLE_SUITE, has_passed=ended.returncode == 0, took_s=time.monotonic() - began)
+    print(f"== {name}: {ledger.describe()}", flush=True)
 
 
 if __name__ == "__main__":

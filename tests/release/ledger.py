@@ -15,6 +15,8 @@ class Result(msgspec.Struct, frozen=True):
     has_passed: bool
     rests_on: frozenset[str] = frozenset()
     """The commits on which the tests of a whole suite ran."""
+    took_s: float = 0
+    """The duration of one attempt at a whole suite."""
 
 
 @dataclass(frozen=True)
@@ -23,20 +25,25 @@ class Ledger:
     commits: tuple[str, ...]
     """The commits whose results count. The first is the one under test."""
 
-    def add(self, test: str, has_passed: bool) -> None:
+    def add(self, test: str, has_passed: bool, took_s: float = 0) -> None:
         parts = self.read().values() if test == WHOLE_SUITE else ()
         rests_on = frozenset(each.commit for each in parts)
-        line = msgspec.json.encode(Result(test, self.commits[0], has_passed, rests_on))
+        line = msgspec.json.encode(Result(test, self.commits[0], has_passed, rests_on, took_s))
         with Path(self.path).open("ab") as file:
             file.write(line + b"\n")
 
     def read(self) -> dict[str, Result]:
         """Return the latest result of each test."""
+        return {each.test: each for each in self._read_all()}
+
+    def _read_all(self) -> list[Result]:
         if not Path(self.path).exists():
-            return {}
+            return []
         results = msgspec.json.Decoder(Result).decode_lines(Path(self.path).read_bytes())
-        counted = set(self.commits)
-        return {each.test: each for each in results if {each.commit, *each.rests_on} <= counted}
+        return [each for each in results if {each.commit, *each.rests_on} <= set(self.commits)]
+
+    def count_minutes(self) -> float:
+        return sum(each.took_s for each in self._read_all()) / 60
 
     def list_passed(self) -> set[str]:
         return {each.test for each in self.read().values() if each.has_passed}

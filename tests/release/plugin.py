@@ -1,6 +1,10 @@
-"""pytest plugin: leaves out the tests that the ledger has as passed, and enters the others."""
+"""pytest plugin: leaves out the tests that the ledger has as passed, and enters the others.
+
+`--share` leaves out the tests whose turn comes in another release.
+"""
 
 import os
+import zlib
 from collections import defaultdict
 
 import msgspec
@@ -10,6 +14,19 @@ from release.ledger import WHOLE_SUITE, Ledger
 from support.engine.tally import HARMED
 
 VARIABLE = "VMFERRY_TEST_LEDGER"
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--share", default="1/1", metavar="2/5", help="run the second of five parts")
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """A test's name decides its share, so new tests move no other into a share that has run."""
+    part, parts = map(int, config.getoption("share").split("/"))
+    others = {each for each in items if zlib.crc32(each.nodeid.encode()) % parts != part - 1}
+    config.hook.pytest_deselected(items=list(others))
+    items[:] = [each for each in items if each not in others]
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -25,7 +42,6 @@ class Bookkeeper:
         self._passed = ledger.list_passed()
         self._outcomes: dict[str, list[str]] = defaultdict(list)
 
-    @pytest.hookimpl(trylast=True)  # `--dist loadgroup` changes the ids first
     def pytest_collection_modifyitems(self, config, items) -> None:
         config.hook.pytest_deselected(items=[each for each in items if each.nodeid in self._passed])
         items[:] = [each for each in items if each.nodeid not in self._passed]

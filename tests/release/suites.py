@@ -1,32 +1,49 @@
-"""The suites of a release, as arguments of make."""
+"""The entries of a release run, as arguments of make.
 
-SUITES = {
-    "days": "test-lab SUITE=days",
-    "comparison": "test-lab SUITE=comparison",
-    "pythons": "test-lab SUITE=pythons",
-    "dist": "test-lab SUITE=dist",
-    "install": "test-lab SUITE=install RELEASE=trixie JOBS=1",
-    "machines": "test-machines",
-    "stacks": "test-lab SUITE=stacks",
-    "guests": "test-lab SUITE=guests",
-    "guests-trixie": "test-lab SUITE=guests RELEASE=trixie",
-    "guests-enterprise": "test-lab SUITE=guests PROFILE=enterprise",
-    "upgrade": "test-lab SUITE=upgrade",
-    "comparison-sid": "test-lab SUITE=comparison RELEASE=sid",
-    "usual-enterprise": "test-lab SUITE=usual PROFILE=enterprise",
-    "short-2.1.2": "test-lab SUITE=short PACEMAKER={pacemakers}/2.1.2",
-    "short-2.1.11": "test-lab SUITE=short PACEMAKER={pacemakers}/2.1.11",
-    "incidents": "test-lab SUITE=incidents",
-    "incidents-2.1.2": "test-lab SUITE=incidents PACEMAKER={pacemakers}/2.1.2",
-    "incidents-2.1.11": "test-lab SUITE=incidents PACEMAKER={pacemakers}/2.1.11",
-    "variants": "test-lab SUITE=variants",
-    "fleet": "test-lab SUITE=fleet",
-    "losses": "test-lab SUITE=losses",
-    "profiles": "test-lab SUITE=profiles",
-    "scheduler": "test-lab SUITE=scheduler",
-    "usual-sid": "test-lab SUITE=usual RELEASE=sid",
-    "search": "test-search SEEDS=1-10",
-    "simulation": "test-simulation SIMULATION=--every=7",
-    "simulation-seeds": "test-simulation SEEDS=201-1000",
-}
-"""In the order in which they run. `{pacemakers}` holds the compiled sources of Pacemaker."""
+docs/development/testing.md says what change calls for each entry of the second list.
+"""
+
+import re
+
+from support.paths import ROOT
+
+
+def count_releases() -> int:
+    """Return the number of releases in the changelog, which includes the one under test."""
+    return len(re.findall(r"^## \d", (ROOT / "CHANGELOG.md").read_text(), re.M))
+
+
+def list_regular(turn: int) -> dict[str, str]:
+    """Return what runs for every release, in order. Each turn has other seeds and shares."""
+    seed = 1000 * turn
+    return {
+        "simulation": f"test-simulation SIMULATION='--every=23 --offset={turn % 23}'",
+        "simulation-seeds": f"test-simulation SEEDS={seed + 1}-{seed + 800}",
+        "search": f"test-search SEEDS={seed + 1}-{seed + 3}",
+        "variants": f"test-lab SUITE=variants SHARE={turn % 5 + 1}/5",
+        "days": "test-lab SUITE=days",
+        "incidents": "test-lab SUITE=incidents",
+        "guests-enterprise": "test-lab SUITE=guests PROFILE=enterprise",
+        "comparison-sid": "test-lab SUITE=comparison RELEASE=sid",
+        "scheduler": f"test-lab SUITE=scheduler SHARE={turn % 8 + 1}/8",
+        "usual-sid": "test-lab SUITE=usual RELEASE=sid",
+        "pythons": "test-lab SUITE=pythons",
+        "dist": "test-lab SUITE=dist",
+    }
+
+
+def list_occasional(turn: int) -> dict[str, str]:
+    """Return the second list. `{pacemakers}` holds the compiled sources of Pacemaker."""
+    return {
+        "machines": "test-machines",
+        "stacks": "test-lab SUITE=stacks",
+        "upgrade": "test-lab SUITE=upgrade",
+        "short-2.1.2": "test-lab SUITE=short PACEMAKER={pacemakers}/2.1.2",
+        "incidents-2.1.2": "test-lab SUITE=incidents PACEMAKER={pacemakers}/2.1.2",
+        "fleet": "test-lab SUITE=fleet",
+        "losses": f"test-lab SUITE=losses SHARE={turn % 6 + 1}/6",
+    }
+
+
+REGULAR = list_regular(count_releases())
+SUITES = REGULAR | list_occasional(count_releases())

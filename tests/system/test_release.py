@@ -9,7 +9,7 @@ import sys
 
 import pytest
 
-from release.suites import SUITES
+from release.suites import SUITES, list_occasional, list_regular
 from support.paths import ROOT
 from support.second_try import WORTH_A_SECOND_TRY
 
@@ -36,6 +36,23 @@ def test_each_suite_of_the_lab_runs_in_ci_or_before_a_release():
     defined = re.findall(r"^suite\.(\w+)", (ROOT / "Makefile").read_text(), re.M)
     commands = " ".join([*SUITES.values(), (ROOT / ".ci/run").read_text()])
     assert set(re.findall(r"SUITE=(\w+)", commands)) == set(defined)
+
+
+def test_the_manual_says_what_calls_for_each_entry_of_the_second_list():
+    manual = (ROOT / "docs/development/testing.md").read_text()
+    section = manual.partition("### The second list")[2].partition("\n#")[0]
+    assert re.findall(r"^\| `(\S+)`", section, re.M) == list(list_occasional(0))
+
+
+def test_five_releases_run_each_variant_once(tmp_path):
+    (tmp_path / "test_many.py").write_text("".join(f"def test_{n}(): pass\n" for n in range(40)))
+    ran = []
+    for turn in range(7, 12):
+        share = list_regular(turn)["variants"].partition("SHARE=")[2]
+        command = [sys.executable, "-m", "pytest", "-p", "release.plugin", "-v", f"--share={share}"]
+        output = subprocess.check_output(command, cwd=tmp_path, env=ENVIRONMENT, text=True)
+        ran += re.findall(r"test_(\d+) PASSED", output)
+    assert sorted(map(int, ran)) == list(range(40))
 
 
 def test_github_tests_the_oldest_and_the_newest_python():
@@ -68,13 +85,13 @@ def test_a_continued_run_repeats_only_what_has_failed(tmp_path):
     (tmp_path / "mended").touch()
     assert "commit your changes" in release().stderr
     commit()
-    assert re.search(r"days +not run", release("--report").stdout)
+    assert re.search(r"days +0 min +not run", release("--report").stdout)
     continued = release("--since", "HEAD~")
     assert continued.returncode == 0 and "1 passed, 1 deselected" in continued.stdout
-    assert re.search(r"days +passed on \w+, \w+", continued.stdout)
+    assert re.search(r"days +\d+ min +passed on \w+, \w+", continued.stdout)
     assert "== make" not in release("--since", "HEAD~").stdout
     # Only one of the two tests has passed on this commit.
-    assert re.search(r"days +unfinished", release("--report").stdout)
+    assert re.search(r"days +\d+ min +unfinished", release("--report").stdout)
 
 
 @pytest.mark.parametrize(

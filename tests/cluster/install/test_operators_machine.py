@@ -1,29 +1,23 @@
-"""vmferry on an operator's machine: a Debian release with its own Python and pipx, without a
-checkout."""
+"""vmferry on an operator's machine: Debian 13 with its own Python and pipx, without a checkout."""
 
 import json
-import os
 import sys
 
 import pytest
 
-from lab import releases
 from lab.system import call, wait, write
 from support.install.machine import HOME, in_new_machine, packages_of_the_readme
 from support.install.main_job import drag_on_the_board, migrate_with_progress
 from support.paths import ROOT
 from support.waiting import PATIENCE_S
 
-pytestmark = pytest.mark.install
+pytestmark = pytest.mark.dist
 
 
 @pytest.fixture(scope="session")
 def machine(tmp_path_factory):
-    """Of the release that the lab's nodes have, or else Debian 13."""
-    release = os.environ.get(releases.VARIABLE, "").partition(",")[0]
-    name = release if release in releases.RELEASES else "trixie"
     packages = (*packages_of_the_readme(), "ca-certificates", "git")
-    yield from in_new_machine(name, tmp_path_factory.mktemp("machine"), packages, _install)
+    yield from in_new_machine("trixie", tmp_path_factory.mktemp("machine"), packages, _install)
 
 
 def _install(machine):

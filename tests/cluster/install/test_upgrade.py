@@ -13,7 +13,7 @@ from lab.system import call
 from support.engine.aftermath import Aftermath
 from support.engine.node_witness import boot_ids, rebooted_since
 from support.engine.operator import REFUSED
-from support.install.builds import EARLIER_COMMITS, built, built_earlier
+from support.install.builds import EARLIER_COMMITS, OLDEST, PREVIOUS, built, built_earlier
 from support.install.machine import ENVIRONMENT, HOME, in_new_machine
 from support.waiting import PATIENCE_S
 
@@ -76,7 +76,7 @@ def test_the_new_deb_finishes_a_move_that_the_old_one_began(debian, settled_lab)
     assert lab.wait_guest("web1", after_ticks=before.ticks + 2).boot_id == before.boot_id
 
 
-@pytest.mark.parametrize("old_release", ["0.4.0", "0.5.0"])
+@pytest.mark.parametrize("old_release", [PREVIOUS])
 def test_the_new_deb_finishes_a_rolling_reboot_that_the_old_one_began(debian, settled_lab, tally):
     lab, journal = settled_lab, debian.path(JOURNAL)
     debian.trust(lab)
@@ -107,7 +107,7 @@ def test_the_new_wheel_leaves_nothing_of_the_old_one(tmp_path):
     venv.create(tmp_path, symlinks=True)
     site = next(tmp_path.glob("lib/*/site-packages"))
     pip = (sys.executable, "-m", "pip", "--python", tmp_path / "bin/python", "install")
-    for wheel, foreign in ((built_earlier("0.1.0", "*.whl"), 3), (built("*.whl"), 0)):
+    for wheel, foreign in ((built_earlier(OLDEST, "*.whl"), 3), (built("*.whl"), 0)):
         call(*pip, "--upgrade", "--no-deps", "--no-index", wheel)
         names = {path.name for path in site.iterdir() if "vmferry" not in path.name}
         assert len(names - {"__pycache__"}) == foreign

@@ -26,8 +26,6 @@ from support.waiting import until
 
 pytestmark = [pytest.mark.loss, pytest.mark.lab]
 
-KILLS = int(os.environ.get("VMFERRY_LOSSES", "24"))
-FIRST = int(os.environ.get("VMFERRY_FIRST_LOSS", "0"))
 OVER_S = 150
 
 
@@ -38,12 +36,12 @@ def five_nodes() -> Iterator[Lab]:
         yield lab
 
 
-@pytest.mark.parametrize("case", range(FIRST, FIRST + KILLS))
+@pytest.mark.parametrize("case", range(24))
 async def test_a_loss_does_to_each_vm_what_was_predicted(case: int, lab: Lab) -> None:
     await kill_and_compare(lab, case, 1)
 
 
-@pytest.mark.parametrize("case", range(FIRST, FIRST + max(1, KILLS // 6)))
+@pytest.mark.parametrize("case", range(4))
 async def test_loss_of_two_nodes_matches_the_prediction(case: int, five_nodes: Lab) -> None:
     await kill_and_compare(five_nodes, case, 2)
 

@@ -33,6 +33,8 @@ from support.engine.tally import Cause
 from support.waiting import until
 from support.workflow_helpers import carry_out, found, interrupted
 
+pytestmark = pytest.mark.variant
+
 SOURCE, TARGET = "alpha", "bravo"
 """The nodes that every lab has; web2 is at home on the first."""
 TOO_SHORT_S, LONG_ENOUGH_S = 45, 180
@@ -140,13 +142,11 @@ LOST = {loses_its_source: SOURCE, loses_its_target: TARGET}
 
 def scenarios(mishaps: Sequence[Mishap | None]) -> list[ParameterSet]:
     """Each of these with each profile."""
-    found = []
-    for profile in PROFILES:
-        for mishap in mishaps:
-            marks = [pytest.mark.xdist_group(profile.name), pytest.mark.profile]
-            name = f"{profile}-{mishap.__name__ if mishap else 'loses_vmferry'}"
-            found.append(pytest.param(profile, mishap, marks=marks, id=name))
-    return found
+    return [
+        pytest.param(profile, each, id=f"{profile}-{each.__name__ if each else 'loses_vmferry'}")
+        for profile in PROFILES
+        for each in mishaps
+    ]
 
 
 @pytest.mark.parametrize(("profile", "mishap"), scenarios(MISHAPS), indirect=["profile"])

@@ -14,12 +14,8 @@ from support.install.machine import outside_the_lab
 from support.paths import ROOT
 
 CACHE = user_cache_path("vmferry-dist")
-EARLIER_COMMITS = {
-    "0.1.0": "8a14daca",
-    "0.3.0": "1f5bfed7",
-    "0.4.0": "addf79dc",
-    "0.5.0": "8d5829b0",
-}
+OLDEST, PREVIOUS = "0.1.0", "0.6.0"
+EARLIER_COMMITS = {OLDEST: "8a14daca", PREVIOUS: "badc2839"}
 
 
 def built(pattern):
