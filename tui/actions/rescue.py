@@ -43,15 +43,10 @@ _BEGINS_S = 30.0
 """How long the dialog waits for the copy of a move that has just been confirmed."""
 
 
-def _other_ways(vm: VM, migration: Migration | None, reason: str) -> tuple[Line, ...]:
+def _other_ways(migration: Migration | None) -> tuple[Line, ...]:
     if migration is not None and migration.phase is Phase.COPYING:
         text = "allow more downtime, so that the migration can finish in time"
         return (plain(""), point(text, Tone.MUTED, own_key("D")))
-    if vm.constraints and "remove its constraint" in reason:
-        return (
-            plain(""),
-            point(f"press {own_key('c')} to remove the constraint", Tone.MUTED, own_key("c")),
-        )
     return ()
 
 
@@ -125,7 +120,7 @@ class RescueAction:
             return refused(f"the memory copy of {vm.id} has not started yet; try again in a moment")
         context, cluster = self._runner.context, self._runner.backend.cluster
         if reason := why_no_rescue(context, cluster.vm(vm.id) or vm, way):
-            dialog = refused(reason, *_other_ways(vm, cluster.migration(vm.id), reason))
+            dialog = refused(reason, *_other_ways(cluster.migration(vm.id)))
         else:
             dialog = proposal_dialog(await propose_rescue(context, vm.id, way), self._rescue)
         return following_migration(dialog, self._runner, vm.id)
