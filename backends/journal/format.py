@@ -107,9 +107,11 @@ class End(StrEnum):
 class Closed(msgspec.Struct, frozen=True, tag="closed"):
     at: float
     outcome: str
-    """Only for people, except that `why` reads the "on NODE" of a rescue."""
+    """Only for people, but earlier versions read the "on NODE" of a rescue."""
     end: End | None = None
     """`None` on disk before there was this field."""
+    node: str | None = None
+    """Where a rescue has left its VM."""
 
 
 Entry = Intent | Note | Closed
@@ -229,6 +231,9 @@ def _upgrade(line: Header | Note | Closed) -> Header | Note | Closed:
     if isinstance(line, Note) and line.command and not line.sent:
         sent = [parse_line(each, line.node) for each in (line.command, *line.edits)]
         line = replace(line, sent=tuple(sent))
+    if isinstance(line, Closed) and line.node is None and line.outcome.startswith("on "):
+        node = line.outcome.removeprefix("on ")
+        line = replace(line, node=None if node == "None" else node)
     match line:
         case Note(stage="rebooting", boot_id=None):
             return replace(line, boot_id=line.text)

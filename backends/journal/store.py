@@ -102,13 +102,13 @@ class JournalEntry:
         """Append a `Note`, and wait until it is on disk. Raises `BadConfiguration`."""
         self.write(Note(time.time(), stage, text, **fields))
 
-    def close(self, outcome: str, end: End = End.DONE) -> None:
+    def close(self, outcome: str, end: End = End.DONE, *, node: str | None = None) -> None:
         """Record that the workflow has ended.
 
         If this cannot be written, the next start finds the workflow, with nothing left to do.
         """
         try:
-            self.write(Closed(time.time(), outcome, end))
+            self.write(Closed(time.time(), outcome, end, node))
             _archive(self.path)
         except (BadConfiguration, OSError) as error:
             logging.warning("%s stays open: %s", self.path, error)

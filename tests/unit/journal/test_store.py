@@ -414,7 +414,7 @@ def test_names_on_disk_stay() -> None:
     assert fields(BlockedOperation) == [
         *("vm", "id", "on_fail", "created", "timeouts", "parameters"),
     ]
-    assert fields(Closed) == ["at", "outcome", "end"]
+    assert fields(Closed) == ["at", "outcome", "end", "node"]
     assert fields(Fingerprint) == ["nodes", "operations"]
     assert {*KINDS} == {
         *("fit", "adopt", "release", "shutdown-cluster", "start-cluster"),

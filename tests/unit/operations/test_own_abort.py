@@ -17,7 +17,7 @@ TRIED = "you tried to abort the migration of web1 to {target}"
 UNKNOWN = f"{TRIED}, but the journal does not say whether that worked"
 
 
-async def explain(directory, kind, source, target, outcome):
+async def explain(directory, kind, source, target, outcome, node=None):
     """web1 is running on alpha now."""
     async with SimulatedBackend(3, 12, speed=0, scenario="calm") as backend:
         cluster, journal = backend.cluster, Journal(directory)
@@ -34,7 +34,7 @@ async def explain(directory, kind, source, target, outcome):
         )
     )
     entry.note("aborting", "stop copying web1", command="virsh domjobabort web1")
-    entry.close(outcome)
+    entry.close(outcome, node=node)
     event = Entry(AT, "migrate_to-failed", Severity.BAD, FAILED, "web1", source)
     found = Explanation("web1", event, (event,), summary=FAILED)
     return with_own_abort(found, journal, cluster).summary
@@ -64,3 +64,8 @@ async def test_an_abort_is_told_as_it_ended(tmp_path, source, target, outcome, t
 )
 async def test_only_a_recovery_that_worked_is_told(tmp_path, outcome, told):
     assert await explain(tmp_path, "recover", "bravo", "alpha", outcome) == told
+
+
+async def test_the_node_counts_whatever_the_outcome_says(tmp_path):
+    told = await explain(tmp_path, "abort", "bravo", "alpha", "reworded", node="bravo")
+    assert told == "you aborted the migration of web1 to alpha"

@@ -243,7 +243,7 @@ def report_result(run: Run, intent: RescueIntent, found: VM, now: VM, removed: s
         if now.own_maintenance != intent.maintenance:
             why = "Somebody has put it into maintenance mode in the meantime, and it is still in it"
         text = f"{text.removesuffix('.')}. {why}. To end that, run `vmferry maintenance {vm} --end`"
-    run.entry.close(f"on {now.node}")
+    run.entry.close(f"on {now.node}", node=now.node)
     run.say(Stage.DONE, text)
 
 

@@ -60,9 +60,7 @@ def _find_last_rescue(
             continue
         has_sent = any(isinstance(line, Note) and line.command for line in lines)
         if has_sent and intent.kind in (*_ABORTS, *_RESCUED):
-            outcome = lines[-1].outcome if isinstance(lines[-1], Closed) else ""
-            is_placed = outcome.startswith("on ") and outcome != "on None"
-            return intent, outcome.removeprefix("on ") if is_placed else None
+            return intent, lines[-1].node if isinstance(lines[-1], Closed) else None
     return None
 
 
