@@ -276,6 +276,8 @@ class Verdict(Struct, frozen=True):
     """Those of `reasons` that say how much memory `node` lacks."""
     used_after_bytes: int | None = None
     """The used memory of `node` after this move and the pending ones, if those were counted."""
+    along: tuple[tuple[Action, str], ...] = ()
+    """What happens to other resources with the move, each with its sentence in `reasons`."""
 
     @property
     def title(self) -> str:

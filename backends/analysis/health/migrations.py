@@ -53,8 +53,7 @@ def _judge(cluster: Cluster, vm: VM, migration: Migration) -> tuple[Grade, str] 
         return Grade.WARNING, f"{may} if auto-converge does not slow its guest down enough by then"
     if forecast.bad:
         grade = Grade.WARNING if vm.migrate_to_on_fail == "block" else Grade.ERROR
-        its = forecast.text.replace(f"{vm.id}'s ", "its ", 1).replace(f"{vm.id} is ", "it is ", 1)
-        return grade, forecast.text if left_s is None else f"{reboot} because {its}"
+        return grade, forecast.text if left_s is None else f"{reboot} because {forecast.clause}"
     if left_s is not None and forecast.kind is ForecastKind.UNKNOWN and may_be_late(migration):
         # A small resident size makes that unlikely, but the guest may be partly swapped out.
         grade = Grade.ERROR if migration.used_bytes is None else Grade.WARNING

@@ -68,6 +68,8 @@ class Forecast(Struct, frozen=True):
     time_left: TimeLeft | None = None
     at_timeout: str | None = None
     """What will happen to a late or stalled copy at its timeout, as a sentence."""
+    clause: str = ""
+    """The `text` of a late or stalled copy, for a sentence that has already named the VM."""
 
     @property
     def bad(self) -> bool:
@@ -93,8 +95,8 @@ def forecast_copy(migration: Migration) -> Forecast:
     if migration.phase is not Phase.COPYING or migration.preparation:
         return Forecast(ForecastKind.UNKNOWN, f"the migration of {vm} has not started copying")
     if migration.stalled:
-        why = "the guest dirties memory as fast as it is sent"
-        return Forecast(ForecastKind.STALLED, f"{vm}'s migration is not converging: {why}")
+        stall = "migration is not converging: the guest dirties memory as fast as it is sent"
+        return Forecast(ForecastKind.STALLED, f"{vm}'s {stall}", clause=f"its {stall}")
     left = estimate_time_left(migration)
     if left is None:
         return Forecast(ForecastKind.UNKNOWN, f"it is not known yet when {vm} will arrive")
@@ -102,11 +104,11 @@ def forecast_copy(migration: Migration) -> Forecast:
     if deadline_s is None:
         return Forecast(ForecastKind.UNKNOWN, f"{text}; its timeout is unknown", left)
     if _is_late(migration, deadline_s):
-        text = (
-            f"{vm} is likely to hit the migrate_to timeout in {duration_text(deadline_s)}, "
+        late = (
+            f"is likely to hit the migrate_to timeout in {duration_text(deadline_s)}, "
             f"with {left.text}"
         )
-        return Forecast(ForecastKind.LATE, text, left)
+        return Forecast(ForecastKind.LATE, f"{vm} {late}", left, clause=f"it {late}")
     kind = ForecastKind.UNKNOWN if migration.eta_s is None else ForecastKind.FITS
     return Forecast(kind, text, left)
 

@@ -166,7 +166,8 @@ def assess_move(
     shortages = tuple(_describe_shortages(_sum_arrivals(cluster, node, prediction.moved)))
 
     reasons = [_why_reboot(cluster, own[vm]) for vm in reboots]
-    reasons += _describe_side_effects(cluster, returning, others, afterwards)
+    along = tuple((action, f"also: {_describe_action(cluster, action)}") for action in others)
+    reasons += _describe_side_effects(cluster, returning, [text for _, text in along], afterwards)
     reasons += shortages
     kind = _choose_kind(reboots, shortages, returning, reasons)
     reasons += _describe_lowered_stickiness(cluster, vms)  # These make no verdict worse.
@@ -184,6 +185,7 @@ def assess_move(
         returns_to=returning[0].target if returning else None,
         lifted=tuple(_find_lifted_bans(cluster, vms, node)),
         shortages=shortages,
+        along=along,
     )
 
 
@@ -235,15 +237,14 @@ def _explain_unmoved(
 def _describe_side_effects(
     cluster: Cluster,
     returning: Sequence[Action],
-    others: Sequence[Action],
+    along: Sequence[str],
     afterwards: Sequence[Action],
 ) -> Iterator[str]:
     """Say which VMs return, what else happens with the move, and what follows once its constraint
     is removed."""
     for action in returning:
         yield _describe_return(action)
-    for action in others:
-        yield f"also: {_describe_action(cluster, action)}"
+    yield from along
     for action in afterwards:
         if action not in returning:
             yield f"afterwards: {_describe_later_action(cluster, action)}"

@@ -229,9 +229,8 @@ def _find_already_lost(first: TransitionInput) -> Iterator[Entry]:
                 for history in first.cib.history.values()
                 for op in history
             )
-            how = " was unclean after a failed stop: " if failed_stop else " was already lost: "
-            text = lost_text(name, first, first).replace(" was lost: ", how, 1)
-            yield Entry(first.at, LOST, Severity.BAD, text, node=name)
+            how = "unclean after a failed stop" if failed_stop else "already lost"
+            yield Entry(first.at, LOST, Severity.BAD, lost_text(name, first, first, how), node=name)
 
 
 def _mark_alive(

@@ -211,7 +211,7 @@ def _of_node(
     return None
 
 
-def lost_text(name: str, before: TransitionInput, after: TransitionInput) -> str:
+def lost_text(name: str, before: TransitionInput, after: TransitionInput, how: str = "lost") -> str:
     """Why a node counts as lost, and what has to happen now."""
     then = before_they_start(name, before, after)
     if name in after.node_states.unseen:
@@ -224,8 +224,8 @@ def lost_text(name: str, before: TransitionInput, after: TransitionInput) -> str
         failed.sort(key=lambda each: -(each.at or 0.0))
         reason = next((f" ({each.exit_reason})" for each in failed if each.exit_reason), "")
         moved = f" to move to {failed[0].target}" if failed and failed[0].target else ""
-        return f"{name} was lost: the connection to this remote node failed{moved}{reason}; {then}"
-    return f"{name} was lost: {then}"
+        return f"{name} was {how}: the connection to this remote node failed{moved}{reason}; {then}"
+    return f"{name} was {how}: {then}"
 
 
 def _is_changed_otherwise(before: TransitionInput, after: TransitionInput) -> bool:

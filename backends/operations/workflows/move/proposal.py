@@ -272,8 +272,8 @@ def _without_repeats(verdicts: Sequence[Verdict]) -> tuple[list[Verdict], tuple[
     actions: list[Action] = []
     for verdict in verdicts:
         repeats = [a for a in verdict.actions if a.resource not in verdict.vms and a.what in own]
-        texts = tuple(f"also: {action}" for action in repeats)
-        reasons = tuple(reason for reason in verdict.reasons if not reason.startswith(texts))
+        texts = {text for action, text in verdict.along if action in repeats}
+        reasons = tuple(reason for reason in verdict.reasons if reason not in texts)
         told.append(replace(verdict, reasons=reasons))
         actions += (action for action in verdict.actions if action not in repeats)
     return told, tuple(actions)
