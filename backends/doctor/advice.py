@@ -193,7 +193,7 @@ def remarks(verdict: Verdict, report: Report) -> tuple[str, ...]:
 def in_words(finding: Finding) -> str:
     """The check, its node and what was seen."""
     subject = _subject(finding)
-    is_clear = finding.describes_vm or finding.seen.startswith(subject)
+    is_clear = finding.trait or finding.seen.startswith(subject)
     return finding.seen if is_clear else with_label(subject, finding.seen)
 
 

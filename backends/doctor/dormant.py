@@ -6,7 +6,6 @@ unknown. Whatever else is wrong on the node is reported as usual.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator, Sequence
 
 from backends.doctor import clones
@@ -16,12 +15,11 @@ from backends.doctor.checks.storage.suite import survey
 from backends.doctor.context import CheckContext
 from backends.doctor.resources import Resource
 from backends.model.cluster import VM
-from backends.model.daemons import MODULAR, MONOLITHIC
+from backends.model.daemons import MAIN_DAEMONS
 from backends.model.findings import TROUBLE, Code, Doubt, Finding, State, Topic
 from backends.model.impact import DATA_UNKNOWN, MIGRATION_UNKNOWN, RUN_UNKNOWN, Start
 from backends.model.replace import replace
 
-_PATH = re.compile(r"(?<![\w/:])/[^\s,;:()'\"]+")
 _AGENTS_BY_CHECK = {
     "iscsi": ("iscsi",),
     "lvm": ("lvmlockd", "clvm", "iscsi"),
@@ -90,7 +88,7 @@ def _list_providers(
 ) -> Iterator[Resource]:
     """Yield the resources without which the node has to give the answer behind this finding."""
     storage, home = survey(context), vm.node or ""
-    for path in _PATH.findall(finding.seen):
+    if path := finding.file:
         place = storage.places.get(home, {}).get(path) or PathInfo(path)
         yield from providers.layers(context, home, place)
     if finding.check in ("drbd", "lvm"):
@@ -103,21 +101,12 @@ def _list_providers(
 
 def _list_agents(finding: Finding) -> list[str]:
     """Return the agents and services whose stop would cause this finding."""
-    agents = list(_AGENTS_BY_CHECK.get(finding.check, ()))
-    if finding.check == "other daemons":
-        agents += finding.seen.split()[:1]
-    if _needs_libvirt(finding):
-        agents += (MONOLITHIC, MODULAR)
-    return agents
-
-
-def _needs_libvirt(finding: Finding) -> bool:
-    """Return whether a stopped libvirt would cause this finding."""
+    agents = [*_AGENTS_BY_CHECK.get(finding.check, ()), *finding.daemons]
     if finding.state is State.UNKNOWN:
-        return finding.topic is Topic.CPU or "connect to the hypervisor" in finding.seen
-    if finding.topic is Topic.LOCKING:
-        return "lockspace" in finding.seen  # libvirt joins those when it starts.
-    return finding.code in (Code.DAEMON, Code.LISTENER, Code.UNREACHABLE)
+        needs_libvirt = finding.topic is Topic.CPU
+    else:
+        needs_libvirt = finding.code in (Code.DAEMON, Code.LISTENER, Code.UNREACHABLE)
+    return [*agents, *MAIN_DAEMONS] if needs_libvirt else agents
 
 
 def _name_agent(resource: Resource) -> str:

@@ -15,6 +15,7 @@ from backends.domain.model import Domain
 from backends.domain.parser import parse_domains
 from backends.model.cluster import VM
 from backends.model.cluster_shell import FIND_SHELLS
+from backends.model.daemons import MAIN_DAEMONS, has_no_connection
 from backends.model.errors import BadAnswer
 from backends.model.failures import cite
 from backends.model.findings import Doubt, Finding, Probe, ProbeResult, State, Topic
@@ -191,7 +192,10 @@ def unanswered(
         reason = cite(output.said) or f"exit code {output.exit_status}"
     seen = with_reason(what, reason)
     doubt = Doubt.CANNOT_ASK if output.missing else Doubt.NO_ANSWER
-    return Finding(topic, check, State.UNKNOWN, seen, node=node, impact=impact, doubt=doubt)
+    daemons = MAIN_DAEMONS if output.answered and has_no_connection(output.said) else ()
+    return Finding(
+        topic, check, State.UNKNOWN, seen, node=node, impact=impact, doubt=doubt, daemons=daemons
+    )
 
 
 def decode(text: str, kind: type[T], what: str) -> T:

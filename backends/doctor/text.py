@@ -68,8 +68,8 @@ def first_step(findings: Iterable[Finding]) -> str | None:
         return None
     first = groups[0][0]
     seen = f"{first.seen} ({place(first)})" if place(first) else first.seen
-    if first.describes_vm:
-        seen = first.seen.replace("it", place(first), 1)
+    if first.trait:
+        seen = f"{place(first)} {first.trait}"
     count = f" (of {len(groups)} errors)" if len(groups) > 1 else ""
     return with_label(f"fix first{count}", seen)
 

@@ -89,16 +89,16 @@ def _by_encryption(xml: etree._Element) -> Iterator[MigrationBlocker]:
 def _by_disks(drives: Iterable[Disk]) -> Iterator[MigrationBlocker]:
     for disk in drives:
         if disk.transient:
-            yield MigrationBlocker(
+            yield _with_trait(
                 "transient disk",
-                f"it has a <transient/> disk ({disk.target})",
+                f"has a <transient/> disk ({disk.target})",
                 "libvirt refuses to migrate it: what was written there would be lost",
                 "without <transient/> it can be moved, but needs an image of its own to write to",
             )
         if (kind := disk.format) in _FORMATS:
-            yield MigrationBlocker(
+            yield _with_trait(
                 "disk format",
-                f"it has a disk in {kind} format ({disk.target})",
+                f"has a disk in {kind} format ({disk.target})",
                 "QEMU refuses to migrate it",
                 f"qemu-img convert -f {kind} -O qcow2 OLD NEW, while the VM is stopped; "
                 "then give the disk that source and the type qcow2",
@@ -108,9 +108,9 @@ def _by_disks(drives: Iterable[Disk]) -> Iterator[MigrationBlocker]:
 def _by_devices(xml: etree._Element) -> Iterator[MigrationBlocker]:
     for backend in select(xml, "devices/tpm/backend"):
         if backend.get("type") == "passthrough":
-            yield MigrationBlocker(
+            yield _with_trait(
                 "tpm",
-                "it uses the TPM of its host",
+                "uses the TPM of its host",
                 "QEMU refuses to migrate it: the secrets in that TPM cannot leave its host",
                 _NEW_TPM,
             )
@@ -151,16 +151,16 @@ def _by_devices(xml: etree._Element) -> Iterator[MigrationBlocker]:
             "without accel3d='yes' it can be moved, but has no 3D acceleration",
         )
     if select(xml, "devices/sound[@model='usb']"):
-        yield MigrationBlocker(
+        yield _with_trait(
             "sound card",
-            "it has a USB sound card",
+            "has a USB sound card",
             "QEMU refuses to migrate it",
             "<sound model='ich9'/>",
         )
     if select(xml, "devices/interface[@type='vdpa']"):
-        yield MigrationBlocker(
+        yield _with_trait(
             "vdpa",
-            "it uses a vDPA device of its host",
+            "uses a vDPA device of its host",
             "it can be migrated only if libvirt, QEMU and the device support that",
             "<interface type='bridge'> with a virtio model",
             sure=False,
@@ -177,4 +177,16 @@ def _by_devices(xml: etree._Element) -> Iterator[MigrationBlocker]:
     for check, (path, name) in _DOUBTFUL.items():
         if select(xml, path):
             why = "many releases of QEMU refuse to migrate such a device"
-            yield MigrationBlocker(check, f"it has {name}", why, "remove that device", sure=False)
+            yield _with_trait(check, f"has {name}", why, "remove that device", sure=False)
+
+
+def _with_trait(
+    check: str,
+    trait: str,
+    why: str,
+    fix: str,
+    *,
+    sure: bool = True,
+    until_libvirt: int | None = None,
+) -> MigrationBlocker:
+    return MigrationBlocker(check, f"it {trait}", why, fix, sure, until_libvirt, trait)

@@ -48,9 +48,16 @@ def read_drive(disk: etree._Element) -> Disk:
         transient=disk.find("transient") is not None,
         optional=text(disk, "source/@startupPolicy") == "optional",
     )
+    read_only = replace(drive, writable=False)
+    layers = {
+        "backingStore": replace(
+            read_only, target=f"{drive.target} (backing file)", is_backing=True
+        ),
+        "dataStore": replace(read_only, target=f"{drive.target} (data file)"),
+    }
     backing = tuple(
-        _with_source(replace(drive, target=f"{drive.target} ({label})", writable=False), layer)
-        for tag, label in (("backingStore", "backing file"), ("dataStore", "data file"))
+        _with_source(blank, layer)
+        for tag, blank in layers.items()
         for layer in select(disk, f".//{tag}[source][not(ancestor::mirror)]")
     )
     mirror = text(disk, "mirror/source/@file")

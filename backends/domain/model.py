@@ -49,6 +49,8 @@ class Disk(Struct, frozen=True):
     """Whether libvirt drops a missing source and starts the guest anyway."""
     backing: tuple[Disk, ...] = ()
     """The backing files that the XML lists, the nearest first, and then qcow2's data files."""
+    is_backing: bool = False
+    """Whether it is a backing file."""
     mirror: str | None = None
     """The file to which a block job is writing."""
     hosts: tuple[tuple[str, str | None], ...] = ()
@@ -147,6 +149,8 @@ class MigrationBlocker(Struct, frozen=True):
     """Whether every release refuses the migration."""
     until_libvirt: int | None = None
     """The last major release of libvirt that is known to refuse, where not every release does."""
+    trait: str | None = None
+    """See `Finding.trait`."""
 
 
 class Capability(Struct, frozen=True):

@@ -12,6 +12,7 @@ from msgspec import Struct
 
 MONOLITHIC = "libvirtd"
 MODULAR = "virtqemud"
+MAIN_DAEMONS = (MONOLITHIC, MODULAR)
 _BESIDE_MODULAR = ("virtproxyd", "virtstoraged", "virtnetworkd", "virtsecretd", "virtnwfilterd")
 
 SCRIPT = (

@@ -223,6 +223,12 @@ class Finding(msgspec.Struct, frozen=True):
     """Whether the cluster state shows this too, and is newer."""
     former_check: str | None = None
     """Its `check` in an earlier release. The JSON repeats it under that name, for scripts."""
+    file: str | None = None
+    """The file, directory or device on `node` that it is about."""
+    daemons: tuple[str, ...] = ()
+    """The daemons whose stop would cause it, if its `check` and its `code` do not imply them."""
+    trait: str | None = None
+    """Such as `has 2 snapshots`, if `seen` only says that of its VM, and so needs no label."""
 
     def __post_init__(self) -> None:
         if self.impact is _UNSTATED and self.state in TROUBLE:
@@ -233,11 +239,6 @@ class Finding(msgspec.Struct, frozen=True):
         """That a node was not examined, or no node for these VMs."""
         silence = cls(Topic.NODE, "answers", State.UNKNOWN, seen, node=node, impact=DATA_UNKNOWN)
         return replace(silence, concerns=vms, code=Code.NO_ANSWER)
-
-    @property
-    def describes_vm(self) -> bool:
-        """Whether `seen` is a sentence about its VM, which needs no label."""
-        return bool(self.vm) and not self.node and self.seen.startswith(("it has ", "it uses "))
 
     @property
     def hinders(self) -> bool:

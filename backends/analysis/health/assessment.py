@@ -543,7 +543,7 @@ def _of_report(report: Report | None, faulty: frozenset[str]) -> Iterator[Proble
         if grade is not None and not (finding.in_state or finding.cause or follows):
             where = f" on {finding.node}" if finding.node else ""
             what = f"{finding.check}{where}"
-            is_clear = finding.describes_vm or finding.seen.startswith(what)
+            is_clear = finding.trait or finding.seen.startswith(what)
             text = finding.seen if is_clear else with_label(what, finding.seen)
             text = with_label(finding.vm, text) if finding.vm else text
             fault = f"{finding.topic}: {finding.check}: {finding.why}"

@@ -190,7 +190,8 @@ def _of_paths(
     for path, device in bindings.paths:
         if path in here.lines and path not in there.lines:
             seen = f"its {device} needs {path}, which is not there"
-            yield _wrong(_CHECK, Code.DEVICE_MISSING, seen, "a path that every node has")
+            missing = _wrong(_CHECK, Code.DEVICE_MISSING, seen, "a path that every node has")
+            yield replace(missing, file=path)
 
 
 def _of_pins(context: CheckContext, target: str, bindings: Bindings) -> Iterator[Finding]:

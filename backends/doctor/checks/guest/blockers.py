@@ -59,6 +59,7 @@ def _finding(kept: MigrationBlocker, libvirt: Release | None) -> Finding:
         kept.why,
         impact=MIGRATION_FAILS if wrong else MIGRATION_UNKNOWN,
         doubt=Doubt.CANNOT_JUDGE,
+        trait=kept.trait,
     )
 
 

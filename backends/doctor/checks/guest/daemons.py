@@ -49,6 +49,7 @@ def judge(context: CheckContext) -> Iterator[Finding]:
                 concerns=vms,
                 paths=(MigrationPath(target=node),),
                 impact=CANNOT_RUN,
+                daemons=(daemon,),
             )
 
 

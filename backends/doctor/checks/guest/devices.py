@@ -134,9 +134,10 @@ def _is_forbidden(kind: str, libvirt: Release | None, qemu: Release | None) -> b
 
 def _missing(context: CheckContext, vm: str, needs: Needs) -> Iterator[Finding]:
     lacks = {f"link {name}": networks.describe_missing_link(name) for name in needs.links}
-    for name in needs.files:
+    files = {f"file {name}": name for name in needs.files}
+    for line, name in files.items():
         fix = Fix((f"# install or copy {shlex.quote(name)}, as on the guest's node",))
-        lacks[f"file {name}"] = Lack(f"there is no {name}", (fix,))
+        lacks[line] = Lack(f"there is no {name}", (fix,))
     for target in filter(context.answered, context.targets(vm)) if lacks else ():
         output = context.output(target, THINGS)
         if not output.ok:
@@ -147,7 +148,8 @@ def _missing(context: CheckContext, vm: str, needs: Needs) -> Iterator[Finding]:
         known, paths = {line.strip() for line in output.lines}, (MigrationPath(target=target),)
         for line, lack in lacks.items():
             if line not in known:
-                yield replace(networks.report_lack(lack), node=target, vm=vm, paths=paths)
+                finding = replace(networks.report_lack(lack), file=files.get(line))
+                yield replace(finding, node=target, vm=vm, paths=paths)
 
 
 def _judge_passed_through(
@@ -155,17 +157,19 @@ def _judge_passed_through(
 ) -> Iterator[Finding]:
     for kind in dict.fromkeys(needs.handed):
         forbidden = _is_forbidden(kind, libvirt_release(context, home), qemu_release(context, home))
+        trait = f"uses a device of its host ({kind})"
         yield Finding(
             Topic.DEVICES,
             "devices",
             State.WRONG if forbidden else State.UNKNOWN,
-            f"it uses a device of its host ({kind})",
+            f"it {trait}",
             "libvirt or QEMU refuses to migrate it"
             if forbidden
             else "it can be migrated only if the other node has such a device and QEMU supports it",
             vm=vm,
             impact=Impact(Effect.SENDING_FAILS, Start.UNKNOWN) if forbidden else MIGRATION_UNKNOWN,
             doubt=Doubt.CANNOT_JUDGE,
+            trait=trait,
         )
 
 

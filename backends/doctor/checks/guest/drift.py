@@ -200,7 +200,7 @@ def _judge_other_nodes(context: CheckContext, vm: VM, path: str) -> Iterator[Fin
             finding = replace(
                 finding, state=State.WRONG, impact=Impact(start=start, lost=each.lost)
             )
-        yield replace(finding, node=node, paths=(MigrationPath(target=node),))
+        yield replace(finding, node=node, paths=(MigrationPath(target=node),), file=path)
 
 
 def _describe(differences: Sequence[Difference], where: str) -> str:

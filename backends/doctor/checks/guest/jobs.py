@@ -176,15 +176,17 @@ def _of_snapshots(vm: VM, held: SnapshotsAndJobs, name: str) -> Finding:
     if held.external:
         reason = "# any overlay stays in use, so the config file has to name it"
         fixes.append(Fix((reason, shlex.join(("vmferry", "fix", vm.id)))))
+    trait = f"has {count} ({', '.join(names)})"
     return Finding(
         Topic.STORAGE,
         "snapshots",
         State.WRONG,
-        f"it has {count} ({', '.join(names)})",
+        f"it {trait}",
         "libvirt refuses to migrate a domain with snapshots",
         vm=vm.id,
         fixes=tuple(fixes),
         impact=MIGRATION_FAILS,
+        trait=trait,
     )
 
 

@@ -157,6 +157,7 @@ def _judge_node(
                     fixes=(fix, *reload),
                     concerns=fault.vms or vms,
                     paths=fault.paths,
+                    file=store.files[role].path,
                     impact=_impact(context, probe, fault.state),
                 )
             )

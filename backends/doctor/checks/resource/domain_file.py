@@ -82,6 +82,7 @@ def _judge_name_lines(context: CheckContext) -> Iterator[Finding]:
                 node,
                 vm.id,
                 (Fix((shlex.join(("xmllint", "--format", "--output", file, file)),)),),
+                file=file,
                 impact=Impact(Effect.ARRIVING_FAILS, Start.FAILS),
             )
 
@@ -200,6 +201,7 @@ def _bad(vm: str, node: str, file: str, missing: bool, source: str | None) -> Fi
             copy,
             impact=Impact(Effect.ARRIVING_FAILS, Start.FAILS),
             code=Code.CONFIG_MISSING,
+            file=file,
         )
     return Finding(
         Topic.RESOURCE,
@@ -213,6 +215,7 @@ def _bad(vm: str, node: str, file: str, missing: bool, source: str | None) -> Fi
         (Fix((f"diff {quoted} <(ssh {source} cat {quoted})",)), *copy) if source else (),
         paths=(MigrationPath(target=node),),
         impact=Impact(start=Start.UNKNOWN_DATA),
+        file=file,
     )
 
 

@@ -18,16 +18,18 @@ def judge(context: CheckContext) -> Iterator[Finding]:
     for vm, resource in context.vms:
         # Pacemaker monitors a guest node through its connection.
         if not resource.is_monitored and "remote-node" not in resource.meta:
+            trait = "has no recurring monitor, or that is disabled"
             yield Finding(
                 Topic.RESOURCE,
                 _CHECK,
                 State.WARNING,
-                "it has no recurring monitor, or that is disabled",
+                f"it {trait}",
                 "if the guest dies, Pacemaker still reports it as started, and does not restart "
                 "it. With a monitor, it also restarts a guest that was shut down from inside",
                 vm=vm.id,
                 fixes=_advise(resource),
                 impact=HARMLESS,
+                trait=trait,
             )
 
 

@@ -21,10 +21,6 @@ from backends.model.replace import replace
 SIZES = "storage backing files"
 
 
-def is_backing(disk: Disk) -> bool:
-    return disk.target.endswith("(backing file)")
-
-
 def probe(paths: Sequence[str]) -> Probe:
     return Probe.of(SIZES, "stat", "-L", "-c", "%s %n", "--", *paths)
 
@@ -55,6 +51,7 @@ def judge(
             impact=DATA_UNKNOWN,
             paths=(MigrationPath(target=node),),
             doubt=Doubt.CANNOT_JUDGE,
+            file=disk.path,
         )
         own, other = (_read_size(context, each, place) for each, place in ends.items())
         if places[node].is_block:

@@ -34,6 +34,7 @@ from backends.doctor.checks.storage.kind import (
 )
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import domains, unanswered
+from backends.model.daemons import MAIN_DAEMONS, has_no_connection
 from backends.model.distribution import Package, install_fixes
 from backends.model.failures import cite
 from backends.model.findings import (
@@ -176,7 +177,8 @@ def _judge_opening(context: CheckContext, pool: _Pool, node: str) -> Iterator[Fi
         install = install_fixes(Package.QEMU_TOOLS, context.distribution(node))
         yield replace(_not_checked("qemu-io is not installed"), fixes=install)
     else:
-        yield _not_checked(answer.said)
+        daemons = MAIN_DAEMONS if has_no_connection(answer.said) else ()
+        yield replace(_not_checked(answer.said), daemons=daemons)
 
 
 def _judge_failure(context: CheckContext, pool: _Pool, node: str, error: str) -> Iterator[Finding]:

@@ -189,7 +189,7 @@ def _of_mount(
             advice: tuple[Fix, ...] = (Fix(fixes.probe_again(resource, node)),)
         else:
             advice = _create_mount(context, mount, device)
-        yield _wrong(node, seen, why, *advice, code=Code.NOT_MOUNTED)
+        yield replace(_wrong(node, seen, why, *advice, code=Code.NOT_MOUNTED), file=mount.target)
     elif mount.fstype == "gfs2":
         yield from _withdrawn(context, node, mount.target)
 

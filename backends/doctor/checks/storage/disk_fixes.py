@@ -5,7 +5,6 @@ from __future__ import annotations
 import shlex
 
 from backends.doctor.checks.resource.fixes import set_for_migrations
-from backends.doctor.checks.storage import backing
 from backends.doctor.checks.storage.filesystem_types import MOUNTED_AS, SHARED
 from backends.doctor.checks.storage.fixes import probe_again
 from backends.doctor.checks.storage.paths import PathInfo
@@ -51,7 +50,7 @@ def advise_on_missing_disk(
     home: PathInfo, disk: Disk, vm: VM, mount: Resource | None, node: str
 ) -> tuple[Fix, ...]:
     """Return how to make a disk available on `node`, or to eject it if it is only a medium."""
-    if disk.device in ("cdrom", "floppy") and not backing.is_backing(disk):
+    if disk.device in ("cdrom", "floppy") and not disk.is_backing:
         words = ("change-media", get_domain_name(vm), disk.target, "--eject")
         eject = shlex.join(("virsh", "-c", "qemu:///system", *words))
         lasting = "# remove the medium from the VM's config file too, on every node"

@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterable, Mapping
 from msgspec import Struct, field
 
 from backends.doctor import probes
-from backends.doctor.checks.storage import backing, volumes
 from backends.doctor.checks.storage import paths as places
+from backends.doctor.checks.storage import volumes
 from backends.doctor.checks.storage.paths import PathInfo
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.resources import Resource
@@ -78,7 +78,7 @@ def paths(context: CheckContext) -> list[str]:
 def backing_paths(context: CheckContext) -> list[str]:
     """List the paths of the backing images of all domains."""
     disks = (disk for each in probes.domains(context).values() for disk in each.disks)
-    return sorted({disk.path for disk in disks if disk.path and backing.is_backing(disk)})
+    return sorted({disk.path for disk in disks if disk.path and disk.is_backing})
 
 
 @cached_per_context

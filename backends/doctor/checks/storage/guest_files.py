@@ -149,7 +149,8 @@ def _judge_file(
             yield replace(_report_doubt(vm, it, seen), paths=ways)
     if shared and it.kind is StateKind.TPM and vm.node:
         known = bool(here.mount and here.mount.known_to(probes.libvirt_release(context, home)))
-        yield from tpm_lock.judge(context, vm, it.path, shared, known=known)
+        for finding in tpm_lock.judge(context, vm, it.path, shared, known=known):
+            yield replace(finding, file=it.path)
 
 
 def _compare(pair: Mapping[str, PathInfo], storage: Storage) -> tuple[Sharing, str]:
@@ -171,7 +172,9 @@ def _report_loss(vm: VM, it: GuestFile, home: str, seen: str, fixes: tuple[Fix, 
         why += "; if it returns here, it resumes from stale memory and corrupts its disks"
     state = State.WRONG if it.returns else State.WARNING
     impact = Impact(start=Start.LOSES_STATE, lost=it.what)
-    return Finding(Topic.STORAGE, _CHECK, state, seen, why, home, vm.id, fixes, impact=impact)
+    return Finding(
+        Topic.STORAGE, _CHECK, state, seen, why, home, vm.id, fixes, impact=impact, file=it.path
+    )
 
 
 def _report_doubt(vm: VM, it: GuestFile, seen: str) -> Finding:

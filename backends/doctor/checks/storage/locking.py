@@ -241,7 +241,13 @@ def _shared_directories(context: CheckContext, known: Mapping[str, Settings]) ->
             else:
                 seen = f"{path} could not be checked"
                 yield Finding(
-                    Topic.LOCKING, "directory", State.UNKNOWN, seen, node=node, impact=RUN_UNKNOWN
+                    Topic.LOCKING,
+                    "directory",
+                    State.UNKNOWN,
+                    seen,
+                    node=node,
+                    impact=RUN_UNKNOWN,
+                    file=path,
                 )
     for path, where in looked.items():
         missing = [node for node, place in where.items() if not place.exists]
@@ -257,6 +263,7 @@ def _shared_directories(context: CheckContext, known: Mapping[str, Settings]) ->
                     why,
                     node,
                     impact=CANNOT_RUN,
+                    file=path,
                 )
                 continue
             fault = where[node].fault
@@ -302,6 +309,7 @@ def _bad_directory(node: str, seen: str, path: str, impact: Impact) -> Finding:
         node,
         fixes=(EMPTY_FIRST, Fix(lines, "/etc/fstab"), Fix((mount,))),
         impact=impact,
+        file=path,
     )
 
 

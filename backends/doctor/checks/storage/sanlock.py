@@ -11,6 +11,7 @@ from itertools import count
 from msgspec import Struct
 
 from backends.doctor.checks.storage.fixes import EMPTY_FIRST
+from backends.model.daemons import MAIN_DAEMONS
 from backends.model.errors import BadAnswer
 from backends.model.failures import cite
 from backends.model.findings import (
@@ -180,9 +181,8 @@ def _of_node(
         yield _wrong(node, seen, why, EMPTY_FIRST, own, reboot)
     elif status.running and LIBVIRT not in {space.name for space in status.lockspaces}:
         why = "libvirt cannot take the leases of a guest's disks there: no guest starts"
-        yield _blocks_migrations_to(
-            _wrong(node, f"sanlock is not in the lockspace {LIBVIRT}", why, restart)
-        )
+        outside = _wrong(node, f"sanlock is not in the lockspace {LIBVIRT}", why, restart)
+        yield replace(_blocks_migrations_to(outside), daemons=MAIN_DAEMONS)  # libvirt joins it.
 
 
 def _judge_visibility(

@@ -128,7 +128,7 @@ def _judge_path(
 
     faults = _find_faults(where)
     for node, fault in faults.items():
-        yield _report_unreadable(vm, disk, node, fault)
+        yield replace(_report_unreadable(vm, disk, node, fault), file=disk.path)
     readable = {node: place for node, place in where.items() if node not in faults}
     if faults and (vm.node in faults or len(readable) < 2):
         return  # The faults already say why nothing can be compared.
@@ -183,6 +183,7 @@ def _report_unusable_answers(
                 node=node,
                 vm=vm.id,
                 impact=DATA_UNKNOWN,
+                file=disk.path,
             )
 
 
@@ -252,10 +253,11 @@ def _judge_each_target(
             impact=CANNOT_RUN,
             paths=(MigrationPath(target=node),),
         )
-        yield _allow_start_if_following(replace(absent, code=Code.DISK_MISSING), disk, storage)
+        absent = replace(absent, code=Code.DISK_MISSING, file=where[node].path)
+        yield _allow_start_if_following(absent, disk, storage)
     if disk.writable:
         yield from _report_read_only_mounts(vm, disk, there)
-    if backing.is_backing(disk):
+    if disk.is_backing:
         yield from backing.judge(context, vm, disk, there, storage.same_groups)
     if not disk.writable:
         return  # Each node may have its own copy of what is only read.
@@ -306,7 +308,8 @@ def _report_read_only_mounts(
             hint = "# first read the kernel's log, which shows if an error made it read-only"
             fix = Fix((hint, shlex.join(("mount", "-o", "remount,rw", mount.target))))
             impact = STORAGE_DOWN if node == vm.node else CANNOT_RUN
-            yield _make_finding(vm, State.WRONG, seen, why, node, (fix,), impact=impact)
+            finding = _make_finding(vm, State.WRONG, seen, why, node, (fix,), impact=impact)
+            yield replace(finding, file=mount.target)
 
 
 def _report_local_disk(

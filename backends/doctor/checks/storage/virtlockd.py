@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator, Mapping
 from msgspec import Struct
 
 from backends.doctor.checks.storage.fixes import EMPTY_FIRST, FOR_ALL_LOCKS
+from backends.model.daemons import MAIN_DAEMONS
 from backends.model.findings import (
     Finding,
     Fix,
@@ -121,7 +122,7 @@ def judge_lockspace(
     if conf.paths and not is_in_use and _has_ended_since_libvirt_started(starts):
         seen = "virtlockd has ended since libvirt started, and has lost its lockspace"
         why = "no guest starts on this node until libvirt is restarted"
-        yield _no_guest_starts(node, seen, why, restart)
+        yield replace(_no_guest_starts(node, seen, why, restart), daemons=MAIN_DAEMONS)
 
 
 def _has_ended_since_libvirt_started(starts: ProbeResult) -> bool:

@@ -125,7 +125,13 @@ def test_an_fstab_that_was_not_read_is_unknown(answer):
 def test_a_sentence_about_a_vm_gets_no_label():
     seen = "it has 2 snapshots (a, b)"
     finding = Finding(
-        Topic.STORAGE, "snapshots", State.WRONG, seen, vm="erp", impact=MIGRATION_FAILS
+        Topic.STORAGE,
+        "snapshots",
+        State.WRONG,
+        seen,
+        vm="erp",
+        impact=MIGRATION_FAILS,
+        trait="has 2 snapshots (a, b)",
     )
     assert in_words(finding) == seen
     assert first_step([finding]) == "fix first: erp has 2 snapshots (a, b)"

@@ -12,18 +12,20 @@ from backends.doctor.checks.resource import domain_file
 from backends.doctor.checks.storage import cluster_filesystems as fs
 from backends.doctor.checks.storage import drbd, iscsi, locking, sanlock, suite
 from backends.doctor.checks.storage.disks import PLACES
+from backends.doctor.dormant import allow_for_stopped_clones
 from backends.doctor.examine import judge
 from backends.doctor.probes import CAPABILITIES
 from backends.doctor.resources import Resource
 from backends.model import resources
 from backends.model.cluster import HypervisorState, LibvirtStatus, NodeState, StaleSource
-from backends.model.findings import ProbeResult, State
+from backends.model.findings import Finding, Fix, ProbeResult, State
 from backends.model.replace import replace
 from backends.pacemaker.cib.dependencies import Dependencies
 from backends.pacemaker.cib.locations import Restriction
 from support.storage.cases import answer, block, context, disk, place, places
 from support.storage.recordings import recorded
 from support.storage.replicas import BELOW, DISK
+from tui.cli.formats.doctor import report_document
 
 FILE = "/srv/vms/web.img"
 ROOT = ("/dev/sda1", "ext4", "/")
@@ -154,6 +156,9 @@ def test_what_a_standby_has_stopped_is_not_checked(make):
     made, check = make()
     assert list_wrong(made, check), "on a node in service, it is a fault"
     assert list_wrong(in_standby(made), check) == []
+    reworded = [replace(each, seen="") for each in check.judge(in_standby(made))]
+    allowed = allow_for_stopped_clones(in_standby(made), reworded)
+    assert State.WRONG not in {each.state for each in allowed}
     unchecked = judge(in_standby(made), [check]).unchecked.findings
     assert any(
         each.seen.startswith("not checked, because bravo is in standby") for each in unchecked
@@ -178,6 +183,24 @@ def test_a_disk_on_a_mount_that_pacemaker_does_not_manage_is_missed_in_a_standby
     other = clone("fs", "ocf:heartbeat:Filesystem", directory="/srv/other")
     made = configured(made, resources={**made.configuration.resources, "fs": other})
     assert list_wrong(in_standby(made), check) == [f"vda: there is no {FILE}"]
+
+
+def test_a_lockspace_waits_for_a_libvirt_that_the_standby_has_stopped():
+    made, _ = with_libvirt()
+    settings = {"bravo": sanlock.Settings(auto=True, host_id="2", directory=sanlock.LEASES)}
+    idle = {"bravo": ProbeResult(0, "daemon 1\n")}
+    found = [*sanlock.judge(settings, idle, {"bravo": ProbeResult(0)}, lambda _: Fix(("x",)))]
+    assert [each.state for each in found] == [State.WRONG]
+    (allowed,) = allow_for_stopped_clones(in_standby(made), [replace(found[0], seen="")])
+    assert allowed.state is State.UNKNOWN
+
+
+def test_the_json_omits_the_fields_that_only_decisions_need():
+    bare = Finding.of_silence("no answer", "bravo")
+    full = replace(bare, file=FILE, daemons=("virtlogd",), trait="has no disks")
+    document = report_document([full], cluster=None)
+    assert document == report_document([bare], cluster=None)
+    assert not {"file", "daemons", "trait"} & document["findings"][0].keys()
 
 
 def test_a_replica_that_is_still_active_in_a_standby_is_judged():
