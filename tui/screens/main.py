@@ -60,6 +60,7 @@ from widgets.base.content import styled
 from widgets.base.event_line import event_line, headline
 from widgets.base.keymap import bound_key
 from widgets.base.marks import Tone, problem_mark
+from widgets.base.names import collect_names
 from widgets.base.selection import Selection
 from widgets.board import Board
 from widgets.board.shape import WIDE_LANE
@@ -231,6 +232,7 @@ class MainScreen(StackedScreen[None]):
         panel = self.query_one(TaskPanel)
         tasks = self._task_list.current(cluster, assessment, controller.queue.state, panel.room)
         has_cards = self.switcher.current_name == BoardView.NAME and assessment.health.power is None
+        panel.names = collect_names(cluster)
         panel.show(tasks, self.board.free_lines if has_cards else 0)
         is_timed = controller.power.time_left_s is not None or bool(assessment.arrivals)
         if is_timed and self._countdown is None:

@@ -51,9 +51,8 @@ def list_vms(vms: Sequence[Item], migrations: Mapping[str, Task], lines: int) ->
         if item.name in migrations and item.status is not Status.WAITING:
             tasks.append(migrations[item.name])
             continue
-        route = " → ".join(filter(None, (item.name, item.target)))
-        title = (f"{item.status.glyph} {route}", _TONES[item.status])
-        tasks.append(Task(title, ((item.text, Tone.MUTED),), vm=item.name))
+        title = (f"{item.status.glyph} ", _TONES[item.status])
+        tasks.append(Task(title, ((item.text, Tone.MUTED),), vm=item.name, target=item.target))
     return _indent([*tasks, *_count_others(more)])
 
 

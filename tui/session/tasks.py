@@ -260,6 +260,5 @@ def _describe_migration(
         warnings.append((f"throttled {migration.throttle_percent} %", Tone.WARN))
     if vm.maintenance:
         warnings.append((GUARDED.word, GUARDED.tone))
-    title = (f"➜ {vm.id} → {migration.target or '?'}", tone)
     view = MigrationView(migration, forecast, samples, tuple(warnings))
-    return Task(title, keys=tuple(keys), migration=view, vm=vm.id)
+    return Task(("➜ ", tone), (), tuple(keys), view, vm.id, migration.target or "?")

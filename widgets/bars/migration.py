@@ -22,6 +22,7 @@ from widgets.base.bar import draw_bar, shade
 from widgets.base.content import styled
 from widgets.base.lines import Span
 from widgets.base.marks import Tone
+from widgets.base.names import Names
 
 TALLEST = 16
 """The most lines that one migration takes."""
@@ -78,29 +79,30 @@ def summarize(view: MigrationView) -> list[Span]:
 
 
 def lay_out_migration(
-    view: MigrationView, tone: Tone, keys: Content, width: int, height: int
+    view: MigrationView, tone: Tone, keys: Content, width: int, height: int, names: Names
 ) -> list[Content]:
     """Return exactly `height` lines, which has to be two or more."""
-    name = styled(f"➜ {view.migration.vm}", tone).stylize("bold")
     if height < _BOXED_FROM:
-        heading = name.truncate(width // 4, ellipsis=True) + "  "
-        route = _draw_route(view, tone, width - heading.cell_length - keys.cell_length)
+        heading = styled(f"➜ {names.shorten(view.migration.vm, width // 4)}  ", tone)
+        route = _draw_route(view, tone, width - heading.cell_length - keys.cell_length, names)
         status = _join(_describe_status(view, is_short=width < _WIDE))
         facts = _list_facts(view, tone, width - 2, height - 1, status)
-        return _pad([heading + route + keys, *(Content("  ") + line for line in facts)], height)
+        top = heading.stylize("bold") + route + keys
+        return _pad([top, *(Content("  ") + line for line in facts)], height)
 
     inner = width - 4
-    body = [_draw_route(view, tone, inner), *_fill_box(view, tone, inner, height - 3)]
-    title = _join([(name.plain, tone), *_describe_status(view)]).stylize("bold")
+    body = [_draw_route(view, tone, inner, names), *_fill_box(view, tone, inner, height - 3)]
+    name = f"➜ {names.shorten(view.migration.vm, width // 2)}"
+    title = _join([(name, tone), *_describe_status(view)]).stylize("bold")
     return _draw_box(title, keys, _pad(body, height - 2), _describe_timeout(view), tone, width)
 
 
-def _draw_route(view: MigrationView, tone: Tone, width: int) -> Content:
+def _draw_route(view: MigrationView, tone: Tone, width: int, names: Names) -> Content:
     """Draw the bar from the source to the target, and how far the migration has come."""
     migration = view.migration
     name_cells = max(4, (width - _SHORTEST_BAR) // 3)
-    source = styled(migration.source, Tone.STRONG).truncate(name_cells, ellipsis=True)
-    target = styled(migration.target or "?", Tone.STRONG).truncate(name_cells, ellipsis=True)
+    source = styled(names.shorten(migration.source, name_cells), Tone.STRONG)
+    target = styled(names.shorten(migration.target or "?", name_cells), Tone.STRONG)
     ending = Content.assemble(" ", target, "  ", styled(*_describe_progress(view)))
     cells = max(1, width - source.cell_length - 1 - ending.cell_length)
     return Content.assemble(source, " ", draw_bar(migration.percent, cells, tone), ending)

@@ -25,6 +25,7 @@ from widgets.base.content import styled
 from widgets.base.keymap import bound_key
 from widgets.base.lines import Span
 from widgets.base.marks import Tone
+from widgets.base.names import NO_NAMES, Names
 
 _NARROWEST_BAR, _WIDEST_BAR = 10, 60
 _FACTS_CELLS = 36
@@ -32,13 +33,15 @@ _FACTS_CELLS = 36
 
 
 class Task(Struct, frozen=True):
-    """`keys`: each with its label. `vm`: what a click selects, and what the keys act on."""
+    """`keys`: each with its label. `vm`: what a click selects, and what the keys act on. It
+    and its `target` are drawn after the title."""
 
     title: Span
     facts: tuple[Span, ...] = ()
     keys: tuple[tuple[str, str], ...] = ()
     migration: MigrationView | None = None
     vm: str | None = None
+    target: str | None = None
     height: int = 1
     """Only a migration can take more than one line."""
 
@@ -82,6 +85,7 @@ class TaskPanel(Widget):
     """
 
     tasks: reactive[tuple[Task, ...]] = reactive(())
+    names = NO_NAMES
 
     @property
     def room(self) -> int:
@@ -97,7 +101,7 @@ class TaskPanel(Widget):
         self.tasks = tuple(tasks)
 
     def render(self) -> Content:
-        return Content("\n").join(lay_out_tasks(self.tasks, self.content_size.width))
+        return Content("\n").join(lay_out_tasks(self.tasks, self.content_size.width, self.names))
 
     async def on_click(self, event: Click) -> None:
         vms = [task.vm for task in self.tasks for _ in range(task.height)]
@@ -107,17 +111,28 @@ class TaskPanel(Widget):
             self.app.simulate_key(bound_key(key))
 
 
-def lay_out_tasks(tasks: Sequence[Task], width: int) -> list[Content]:
-    titles = [styled(*task.title).cell_length for task in tasks if task.vm is not None]
-    title_cells = min(max(titles, default=0), width // 2)
+def lay_out_tasks(tasks: Sequence[Task], width: int, names: Names = NO_NAMES) -> list[Content]:
+    titles = [_draw_title(task, width // 2, names) for task in tasks]
+    titled = list(zip(tasks, titles, strict=True))
+    title_cells = max((title.cell_length for task, title in titled if task.vm), default=0)
     lines = []
-    for task in tasks:
+    for task, title in titled:
         keys = _draw_keys(task.keys)
         if task.migration is not None and task.height > 1:
-            lines += lay_out_migration(task.migration, task.title[1], keys, width, task.height)
+            lines += lay_out_migration(
+                task.migration, task.title[1], keys, width, task.height, names
+            )
         else:
-            lines.append(_draw_line(task, keys, width, title_cells))
+            lines.append(_draw_line(task, title, keys, width, title_cells))
     return lines
+
+
+def _draw_title(task: Task, width: int, names: Names) -> Content:
+    text, tone = task.title
+    if task.vm:
+        route = (task.vm, task.target) if task.target else (task.vm,)
+        text += names.join(route, " → ", width - len(text))
+    return styled(text, tone).stylize("bold")
 
 
 def _draw_keys(keys: Sequence[tuple[str, str]]) -> Content:
@@ -129,8 +144,8 @@ def _draw_keys(keys: Sequence[tuple[str, str]]) -> Content:
     )
 
 
-def _draw_line(task: Task, keys: Content, width: int, title_cells: int) -> Content:
-    title, room = styled(*task.title).stylize("bold"), max(1, width - keys.cell_length)
+def _draw_line(task: Task, title: Content, keys: Content, width: int, title_cells: int) -> Content:
+    room = max(1, width - keys.cell_length)
     spans = task.facts if task.migration is None else summarize(task.migration)
     facts = Content("").join(styled(f"  {text}", tone) for text, tone in spans)
     if task.vm is not None:

@@ -35,8 +35,8 @@ from widgets.base.marks import (
     load_tone,
     state_mark,
 )
+from widgets.base.names import NO_NAMES, Names
 from widgets.base.text import bar_parts, gauge, gauge_parts
-from widgets.board.names import NO_NAMES, Names
 from widgets.board.scene import Card
 
 _UNMANAGED = " no resource "

@@ -21,9 +21,9 @@ from backends.model.plan import VerdictKind
 from backends.model.text import bytes_text, change_text, percent_of
 from widgets.base.lines import Background, Line, Span, StyleLookup, row
 from widgets.base.marks import Tone, load_tone
+from widgets.base.names import Names
 from widgets.board.cards import paint_card
 from widgets.board.headers import ground_of, name_verdict, tone_of
-from widgets.board.names import Names
 from widgets.board.overlays import drag_text
 from widgets.board.scene import Card, Scene
 from widgets.board.targets import DragSession, DropVerdict

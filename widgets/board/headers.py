@@ -29,8 +29,8 @@ from widgets.base.marks import (
     resting_mark,
     verdict_mark,
 )
+from widgets.base.names import NO_NAMES, Names
 from widgets.base.text import fit, gauge_parts, sparkline, wrap
-from widgets.board.names import NO_NAMES, Names
 from widgets.board.scene import Column
 from widgets.board.targets import DropVerdict
 

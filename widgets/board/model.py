@@ -9,6 +9,7 @@ from textual.geometry import Size
 from backends.analysis.health.problems import Assessment
 from backends.model.cluster import Cluster
 from backends.model.replace import replace
+from widgets.base.names import collect_names
 from widgets.board.layout import (
     NO_LAYOUT,
     Layout,
@@ -18,7 +19,6 @@ from widgets.board.layout import (
     is_partial,
     refill,
 )
-from widgets.board.names import Names
 from widgets.board.scene import (
     BoardCards,
     Scene,
@@ -104,8 +104,7 @@ class BoardModel:
     def _compose(self) -> None:
         self._board_cards = build_cards(self.cluster, self._filter, self._board_cards, self._judged)
         scene = make_scene(self.cluster, self._board_cards, self._trends.of, self.text)
-        names, known = (*self._last_nodes, *scene.nodes), self.scene.all_names
-        self.scene = replace(scene, all_names=known if known.names == names else Names(names))
+        self.scene = replace(scene, all_names=collect_names(self.cluster))
         if self.text and self._has_hidden_nodes:
             self.scene = put_matches_first(self.scene)
 

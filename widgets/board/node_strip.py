@@ -17,8 +17,8 @@ from backends.analysis.health.problems import Grade
 from backends.model.cluster import Node, NodeState
 from widgets.base.lines import Background, Line, Span, StyleLookup
 from widgets.base.marks import GRADE_MARKS, NODE_MARKS, Tone, load_tone, resting_mark, verdict_mark
+from widgets.base.names import Names
 from widgets.base.text import gauge
-from widgets.board.names import Names
 from widgets.board.scene import Column
 from widgets.board.targets import DragSession
 from widgets.board.viewport import Viewport

@@ -7,9 +7,9 @@ from rich.cells import cell_len
 from backends.model.plan import Verdict
 from widgets.base.lines import Background, Line, Span, StyleLookup, row
 from widgets.base.marks import Tone, verdict_mark
+from widgets.base.names import Names
 from widgets.base.text import escape_control
 from widgets.board.drag import Dragging
-from widgets.board.names import Names
 
 
 def drag_text(drag: Dragging) -> str:

@@ -27,8 +27,8 @@ from backends.model.replace import replace
 from backends.model.text import moment_text
 from widgets.base.facts import completed_text
 from widgets.base.filter import Term, list_words, matches, parse_filter
+from widgets.base.names import NO_NAMES, Names
 from widgets.base.text import natural_order
-from widgets.board.names import NO_NAMES, Names
 from widgets.board.trends import Trend
 
 CardKey: TypeAlias = tuple[str, bool]

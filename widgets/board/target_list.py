@@ -16,13 +16,13 @@ from textual.geometry import Offset, Region
 from backends.model.text import UNKNOWN, change_text, percent_text
 from widgets.base.lines import Background, Line, Span, StyleLookup, row
 from widgets.base.marks import BEST, Tone, verdict_mark
+from widgets.base.names import NO_NAMES, Names
 from widgets.base.selection import Selection
 from widgets.base.text import cut, fit, widest
 from widgets.board import drag, node_strip
 from widgets.board.controller import BoardController
 from widgets.board.headers import name_verdict
 from widgets.board.model import BoardModel
-from widgets.board.names import NO_NAMES, Names
 from widgets.board.navigation import Direction, Position, spot_of
 from widgets.board.targets import DragSession, Target, targets
 from widgets.board.viewport import Viewport

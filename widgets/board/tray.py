@@ -10,8 +10,8 @@ from backends.analysis.states import is_down
 from backends.model.cluster import VMState
 from widgets.base.lines import Background, Line, Span, StyleLookup, row
 from widgets.base.marks import VM_MARKS, Tone, badges, last_known, state_mark
+from widgets.base.names import NO_NAMES, Names
 from widgets.base.selection import Selection
-from widgets.board.names import NO_NAMES, Names
 from widgets.board.scene import Card, Column
 
 _TITLE = " not running "

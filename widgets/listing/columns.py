@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 
 from msgspec import Struct
 
@@ -33,6 +33,7 @@ from widgets.base.marks import (
 
 SortKey = tuple[float, ...] | tuple[tuple[int, int, str], ...]
 UNKNOWN_NUMBER: SortKey = (math.inf,)
+ARROW = "→"
 
 
 class Entry(Struct, frozen=True):
@@ -99,6 +100,11 @@ class Column(Struct, frozen=True):
     """If set, it is as wide as its longest text, up to `width` or this part of the list."""
     heading: str = ""
     """What its header says, if that is not the title."""
+    narrowest: int = 0
+    names: Callable[[Entry], tuple[str, ...]] | None = None
+    """The names that its text consists of. They are shortened so that they can be told apart."""
+    needs_node: bool = False
+    """Whether its texts come from a node or its libvirt, so that a report has none."""
 
 
 def _name(entry: Entry) -> SortKey:
@@ -134,13 +140,17 @@ def _state(entry: Entry) -> Span:
     return _marked(NODE_MARKS[entry.node.state]) if entry.node else ("", Tone.TEXT)
 
 
-def _place(entry: Entry) -> Span:
+def _nodes(entry: Entry) -> tuple[str, ...]:
     vm = entry.vm
     if vm is None or vm.node is None:
+        return ()
+    return (vm.node, entry.migration.target or "?") if entry.migration else (vm.node,)
+
+
+def _place(entry: Entry) -> Span:
+    if not (nodes := _nodes(entry)):
         return NO_NUMBER, Tone.FAINT
-    return (f"{vm.node}→{entry.migration.target or '?'}" if entry.migration else vm.node), (
-        Tone.MOVING if entry.migration else Tone.TEXT
-    )
+    return ARROW.join(nodes), Tone.MOVING if entry.migration else Tone.TEXT
 
 
 def _address(entry: Entry) -> Span:
@@ -246,10 +256,24 @@ def _add(first: float | None, second: float | None) -> float | None:
     return None if first is None or second is None else first + second
 
 
+def _figure(
+    title: str,
+    read: Callable[[Entry], float | None],
+    write: Callable[[float | None], str],
+    width: int,
+    weight: int,
+    leaves: int = 20,
+) -> Column:
+    """Return a column of numbers that the nodes report."""
+    return Column(title, lambda e: _value(read(e), write(read(e))), lambda e: _number(read(e)),
+                  width, right=True, weight=weight, leaves=leaves, needs_node=True)  # fmt: skip
+
+
+_NAME = Column("VM", lambda e: (e.key, Tone.STRONG), _name, 16, share=0.16,
+               names=lambda e: (e.key,))  # fmt: skip
 _STATE = Column("state", _state, lambda e: (float(_state_rank(e)),), 11)
 _WRONG = Column("what is wrong", _problem, _problem_rank)
-_LOAD = Column("CPU", lambda e: _value(_cpu(e), percent_text(_cpu(e))), lambda e: _number(_cpu(e)),
-               5, right=True, weight=3)  # fmt: skip
+_LOAD = _figure("CPU", _cpu, percent_text, 5, weight=3)
 
 
 def _state_rank(entry: Entry) -> int:
@@ -259,7 +283,13 @@ def _state_rank(entry: Entry) -> int:
 
 
 ADDRESS = Column(
-    "address", _address, lambda e: _blank_last(_address(e)[0]), 15, weight=1, leaves=26
+    "address",
+    _address,
+    lambda e: _blank_last(_address(e)[0]),
+    15,
+    weight=1,
+    leaves=26,
+    needs_node=True,
 )
 DESCRIPTION = Column(
     "description",
@@ -273,26 +303,23 @@ DESCRIPTION = Column(
 WRONG_OR_DESCRIPTION = replace(_WRONG, span=_problem_or_description, heading="problem/description")
 """The last column, where descriptions have no room for one of their own."""
 RATES = (
-    Column("disk", lambda e: _value(_disk(e), rate_short(_disk(e))), lambda e: _number(_disk(e)),
-           8, right=True, weight=-3, leaves=26),
-    Column("net", lambda e: _value(_network(e), rate_short(_network(e))),
-           lambda e: _number(_network(e)), 8, right=True, weight=-4, leaves=26),
-)  # fmt: skip
+    _figure("disk", _disk, rate_short, 8, weight=-3, leaves=26),
+    _figure("net", _network, rate_short, 8, weight=-4, leaves=26),
+)
 
 VM_COLUMNS = (
-    Column("VM", lambda e: (e.key, Tone.STRONG), _name, 16, share=0.16),
+    _NAME,
     _STATE,
-    Column("node", _place, lambda e: natural((e.vm and e.vm.node) or "~"), 12, weight=6),
+    Column("node", _place, lambda e: natural((e.vm and e.vm.node) or "~"), 12, weight=6,
+           share=0.16, narrowest=12, names=_nodes),
     Column("if moved", lambda e: _marked(MOBILITY_MARKS[e.mobility.kind]),
            lambda e: (-float(list(MOBILITY_MARKS).index(e.mobility.kind)),), 14, weight=4),
     ADDRESS,
     Column("uptime", _uptime, lambda e: _number(e.uptime.seconds if e.uptime else None),
            7, right=True, weight=0, leaves=26),
     _LOAD,
-    Column("vCPUs", lambda e: _value(_cpus(e), f"{_cpus(e)}"), lambda e: _number(_cpus(e)),
-           6, right=True, weight=-2, leaves=26),
-    Column("memory", lambda e: _value(_memory(e), bytes_text(_memory(e))),
-           lambda e: _number(_memory(e)), 9, right=True, weight=2),
+    _figure("vCPUs", _cpus, str, 6, weight=-2, leaves=26),
+    _figure("memory", _memory, bytes_text, 9, weight=2),
     *RATES,
     Column("tags", lambda e: (" ".join(e.tags), Tone.MUTED),
            lambda e: _blank_last(" ".join(e.tags)), 12, weight=-1, leaves=26, share=0.1),
@@ -301,7 +328,7 @@ VM_COLUMNS = (
 )  # fmt: skip
 
 NODE_COLUMNS = (
-    Column("node", lambda e: (e.key, Tone.STRONG), _name, 16, share=0.16),
+    replace(_NAME, title="node"),
     replace(_STATE, width=13),
     Column("", lambda e: ("DC" if e.node and e.node.is_dc else "", Tone.ACCENT),
            lambda e: (float(not (e.node and e.node.is_dc)),), 2, weight=3),
@@ -309,25 +336,14 @@ NODE_COLUMNS = (
            lambda e: _number(e.count),
            4, right=True, weight=7),
     replace(_LOAD, weight=6),
-    Column("cores", lambda e: _value(_cpus(e), f"{_cpus(e)}"), lambda e: _number(_cpus(e)),
-           6, right=True, weight=1),
-    Column("used", lambda e: _value(_memory(e), bytes_text(_memory(e))),
-           lambda e: _number(_memory(e)), 9, right=True, weight=4),
-    Column("mem %", _memory_share, lambda e: _number(_memory_percent(e)), 6, right=True, weight=8),
-    Column("memory", lambda e: _value(e.node.memory_bytes if e.node else None,
-                                      bytes_text(e.node.memory_bytes if e.node else None)),
-           lambda e: _number(e.node.memory_bytes if e.node else None), 9, right=True, weight=5),
-    Column("libvirt", _libvirt, lambda e: natural(_libvirt(e)[0]), 7, weight=2),
+    _figure("cores", _cpus, str, 6, weight=1),
+    _figure("used", _memory, bytes_text, 9, weight=4),
+    Column("mem %", _memory_share, lambda e: _number(_memory_percent(e)), 6, right=True, weight=8,
+           needs_node=True),
+    _figure("memory", lambda e: e.node.memory_bytes if e.node else None, bytes_text, 9, weight=5),
+    Column("libvirt", _libvirt, lambda e: natural(_libvirt(e)[0]), 7, weight=2, needs_node=True),
     _WRONG,
 )  # fmt: skip
-
-
-_OF_PACEMAKER = ("VM", "node", "state", "", "if moved", "uptime", "VMs", "tags", "description")
-
-
-def without_libvirt(columns: Sequence[Column]) -> tuple[Column, ...]:
-    """Return the columns that a report can fill."""
-    return tuple(each for each in columns if each.title in _OF_PACEMAKER or each is _WRONG)
 
 
 def aligned(span: Span, width: int, *, right: bool) -> Span:

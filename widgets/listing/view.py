@@ -19,9 +19,10 @@ from backends.model.replace import replace
 from widgets.base.lines import Background, Line, Span
 from widgets.base.marks import Tone
 from widgets.base.messages import MENU_BUTTON, ContextMenuRequested
+from widgets.base.names import NO_NAMES, collect_names
 from widgets.base.painted_list import PaintedList
 from widgets.base.text import cut, escape_control
-from widgets.listing.columns import ADDRESS, RATES, Column, Entry, aligned, without_libvirt
+from widgets.listing.columns import ADDRESS, ARROW, RATES, Column, Entry, aligned
 from widgets.listing.rows import Order, QuickFilter, entries, ordered
 from widgets.listing.widths import fit_columns, is_empty
 
@@ -85,6 +86,7 @@ class Listing(PaintedList):
         super().__init__()
         self.order = Order(nodes)
         self._cluster = Cluster()
+        self._names = NO_NAMES
         self._judged = Assessment()
         self._marked: frozenset[str] = frozenset()
         self._traffic: Mapping[str, Traffic] = {}
@@ -106,7 +108,7 @@ class Listing(PaintedList):
     ) -> None:
         """Draw this; lines with the same content are not painted again."""
         self._cluster, self._judged, self._marked = cluster, assessment, marked
-        self._traffic = traffic
+        self._traffic, self._names = traffic, collect_names(cluster)
         self._arrange()
 
     @property
@@ -158,8 +160,8 @@ class Listing(PaintedList):
 
     @property
     def _columns(self) -> tuple[Column, ...]:
-        columns = self.order.columns
-        return without_libvirt(columns) if self._cluster.report else columns
+        is_live = not self._cluster.report
+        return tuple(each for each in self.order.columns if is_live or not each.needs_node)
 
     def _arrange(self) -> None:
         order = self.order
@@ -215,11 +217,13 @@ class Listing(PaintedList):
         if y == 0 or at >= len(self._lines):
             return (), False, False
         entry = self._lines[at]
-        spans = tuple(
-            aligned(column.span(entry), width, right=column.right)
-            for column, width in self._widths.items()
-        )
+        spans = tuple(self._cell(entry, column, width) for column, width in self._widths.items())
         return spans, at == self._at, entry.key in self._marked
+
+    def _cell(self, entry: Entry, column: Column, width: int) -> Span:
+        text, tone = aligned(column.span(entry), width, right=column.right)
+        names = column.names(entry) if column.names else ()
+        return self._names.join(names, ARROW, width) if names else text, tone
 
     @property
     def _room(self) -> int:

@@ -41,8 +41,11 @@ def _measure(column: Column, entries: Sequence[Entry], room: int) -> int:
     """Return the width that a column asks for; 0 if it has nothing to show."""
     if not column.share:
         return column.width
-    texts = {column.span(entry)[0] for entry in entries}
-    longest = widest(map(escape_control, texts))
+    if column.names:  # One by one, so that a migration moves no column.
+        texts = {name for entry in entries for name in column.names(entry)}
+    else:
+        texts = {column.span(entry)[0] for entry in entries}
+    longest = max(column.narrowest - 1, widest(map(escape_control, texts)))
     if not longest and column.weight < _ESSENTIAL:
         return 0
     limit = max(column.width, int(room * column.share))

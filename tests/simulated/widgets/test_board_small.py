@@ -14,7 +14,7 @@ from backends.model.plan import Verdict, VerdictKind
 from backends.model.replace import replace
 from support.board_app import Hands, on_board
 from support.core.clusters import NODES, make_cluster, vm
-from widgets.board.names import Names
+from widgets.base.names import Names
 from widgets.board.pointer import PARKED_S
 
 SMALL = (80, 20)

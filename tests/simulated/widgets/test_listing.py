@@ -81,6 +81,20 @@ async def test_the_sickest_is_first_and_says_what_is_wrong_with_it() -> None:
         assert view.shown[1:] == ("mail", "web2", "web10")
 
 
+@pytest.mark.parametrize("width", [80, 120])
+async def test_long_names_keep_what_tells_them_apart(width: int) -> None:
+    names = [f"kvm-production-frankfurt-{n}.example.com" for n in (93, 54)]
+    vms = [vm(f"vm_acme-production-postgres-{n}", names[0]) for n in (71, 82)]
+    cluster = replace(
+        make_cluster(*vms),
+        nodes=tuple(replace(NODES[0], name=name) for name in names),
+        migrations=(Migration(vms[0].id, *names, Phase.COPYING),),
+    )
+    async with listing(cluster, (width, 12)) as (_, view, _pilot):
+        assert all(number in text(view, 1) for number in ("71", "93", "54"))
+        assert all(number in text(view, 2) for number in ("82", "93"))
+
+
 async def test_the_cursor_follows_its_vm_through_every_order() -> None:
     async with listing() as (app, view, pilot):
         await pilot.press("end")

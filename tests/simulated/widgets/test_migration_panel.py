@@ -14,6 +14,7 @@ from widgets.bars.graph import draw_graph
 from widgets.bars.migration import LINES_IN_TROUBLE, TALLEST, MigrationView, Sample
 from widgets.bars.tasks import Task, lay_out_tasks, share_lines
 from widgets.base.marks import Tone
+from widgets.base.names import Names
 
 GiB = 1 << 30
 COPY = Migration(
@@ -45,12 +46,21 @@ def make_task(migration, height=1):
         Sample(at, (8 - at) * GiB, GiB, migration.dirty_rate_bytes_per_s) for at in range(7)
     )
     view = MigrationView(migration, forecast, samples)
-    title = (f"➜ {migration.vm} → {migration.target}", Tone.MOVING)
-    return Task(title, keys=(("a", "Abort"),), migration=view, vm=migration.vm, height=height)
+    keys = (("a", "Abort"),)
+    return Task(("➜ ", Tone.MOVING), (), keys, view, migration.vm, migration.target, height)
 
 
 def draw(migration, width, height):
     return [line.plain for line in lay_out_tasks([make_task(migration, height)], width)]
+
+
+@pytest.mark.parametrize("height", [1, 2, 8])
+def test_long_names_keep_what_tells_them_apart(height):
+    vms = [f"vm_acme-production-postgres-frankfurt-server-{n}" for n in (71, 82)]
+    nodes = [f"kvm-production-frankfurt-{n}.dc.example.com" for n in (93, 54)]
+    task = make_task(replace(COPY, vm=vms[0], source=nodes[0], target=nodes[1]), height)
+    lines = lay_out_tasks([task], 78, Names((*vms, *nodes)))
+    assert all(number in "".join(line.plain for line in lines[:2]) for number in ("71", "54"))
 
 
 @pytest.mark.parametrize("width", [58, 78, 198])

@@ -4,20 +4,21 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterator, Set
-from functools import cached_property
+from collections.abc import Iterator, Sequence, Set
+from functools import cached_property, lru_cache
 from itertools import groupby
 from operator import itemgetter
 
 from rich.cells import cell_len
 
+from backends.model.cluster import Cluster
 from widgets.base.text import ELLIPSIS, cut, escape_control
 
 _WORD = re.compile(r"\d+|[^\W\d_]+|.")
 
 
 class Names:
-    """All names on the board."""
+    """The names of all VMs and nodes."""
 
     def __init__(self, names: tuple[str, ...] = ()) -> None:
         self.names = names
@@ -32,6 +33,15 @@ class Names:
         if (name, width) not in self._shortened:
             self._shortened[name, width] = _abbreviate(name, list(self._find_forks(name)), width)
         return self._shortened[name, width]
+
+    def join(self, names: Sequence[str], arrow: str, width: int) -> str:
+        """Join one or two names in `width` cells. Each gets half, and what the other leaves."""
+        if len(names) == 1:
+            return self.shorten(names[0], width)
+        first, second = names
+        width -= cell_len(arrow)
+        second = self.shorten(second, max(width // 2, width - cell_len(first)))
+        return self.shorten(first, width - cell_len(second)) + arrow + second
 
     @cached_property
     def _sorted(self) -> list[str]:
@@ -50,6 +60,12 @@ class Names:
 
 
 NO_NAMES = Names()
+_recall_names = lru_cache(maxsize=2)(Names)
+
+
+def collect_names(cluster: Cluster) -> Names:
+    """Return the same object for the same names, because it remembers their short forms."""
+    return _recall_names((*(vm.id for vm in cluster.vms), *(node.name for node in cluster.nodes)))
 
 
 def _abbreviate(name: str, forks: list[int], width: int) -> str:
