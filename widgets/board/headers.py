@@ -328,7 +328,7 @@ def _counted(column: Column, filtered: bool, room: int) -> Span:
         shown = sum(not card.arriving for card in column.cards)
         return f"{shown} of {column.total} {noun}", Tone.ACCENT
     if column.unmanaged:
-        whole = f"{column.total} {noun}, {len(column.unmanaged)} unmanaged"
+        whole = f"{column.total} {noun}, {len(column.unmanaged)} outside Pacemaker"
         short = f"{column.total}+{len(column.unmanaged)} VMs"
         return whole if len(whole) <= room else short, Tone.MUTED
     return f"{column.total} {noun}", Tone.MUTED

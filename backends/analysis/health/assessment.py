@@ -369,7 +369,7 @@ def _of_node(cluster: Cluster, node: Node, known: HealthInputs) -> Iterator[Prob
         text = f"Pacemaker is being stopped on {name}"
         yield Problem(Grade.WARNING, ProblemKind.NODE, text, node=name, fault=fault)
     for domain in node.unmanaged_domains:
-        text = f"{domain.name} is running on {name}, but Pacemaker does not manage it"
+        text = f"{domain.name} is running on {name} outside Pacemaker"
         yield Problem(Grade.NOTE, ProblemKind.NODE, text, node=name)
     silent = {each.source: each.reason for each in stale if each.node == name}
     if node.hypervisor.is_silent and node.state is NodeState.ONLINE:

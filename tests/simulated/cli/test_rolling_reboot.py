@@ -204,7 +204,7 @@ def test_the_plan_names_a_guest_that_pacemaker_does_not_manage(vmferry: Vmferry)
     backend = SimulatedBackend(3, 3, 1, 0)
     start_by_hand(backend.world.state, "wiki", "alpha")
     ended = vmferry("rolling-reboot", "alpha", "--dry-run", on=backend)
-    assert "wiki is running on alpha, and Pacemaker does not manage it" in ended.out + ended.err
+    assert "wiki is running on alpha outside Pacemaker" in ended.out + ended.err
 
 
 @pytest.mark.parametrize("start", [(), ("--start",)])

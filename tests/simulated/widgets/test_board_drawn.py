@@ -270,7 +270,7 @@ async def test_what_only_libvirt_knows_is_drawn(dense: bool) -> None:
     async with on_board(cluster) as hands:
         hands.board.dense = dense
         await hands.pilot.pause()
-        for text in ("✖ twin", "runs twice", "· by-hand", "no resource", "3 VMs, 1 unmanaged"):
+        for text in ("✖ twin", "runs twice", "· by-hand", "no resource", "1 outside Pacemaker"):
             assert text in hands.screen_text()
         assert "✖ stray runs on node03" in hands.board.render_line(39).text
         y = next(y for y, line in enumerate(hands.lines()) if "by-hand" in line)

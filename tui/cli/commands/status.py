@@ -146,7 +146,7 @@ def _show(cluster: Cluster, assessment: Assessment, errors: Errors, *, moves: bo
     say("")
     _show_vms(cluster, assessment, moves=moves)
     for title, lines in (
-        ("Domains that Pacemaker does not manage", list(_unmanaged_domains(cluster))),
+        ("Guests outside Pacemaker", list(_unmanaged_domains(cluster))),
         ("Migrations", list(_migrations(cluster))),
         ("vmferry operations", list(_operations(cluster))),
         ("Failures", list(_failures(cluster, errors))),

@@ -99,7 +99,7 @@ def _report_service(node: str, vms: tuple[str, ...]) -> Finding:
         State.WARNING,
         "libvirt-guests starts guests again when the node boots (ON_BOOT=start)",
         "Pacemaker may have started them elsewhere by then, so they would run twice on one disk. "
-        "Without the service, nothing shuts down guests that Pacemaker does not manage",
+        "Without the service, nothing shuts down guests that run outside Pacemaker",
         node,
         # Without --now: stopping the unit would save or shut down all guests.
         fixes=(Fix(("systemctl disable libvirt-guests.service",)),),

@@ -28,7 +28,7 @@ def judge(context: CheckContext) -> Iterator[Finding]:
             yield _report(cluster, vm, f"Pacemaker reports it as active on {all_of(nodes)}", nodes)
     for node in cluster.nodes:
         if names := [domain.name for domain in node.unmanaged_domains]:
-            seen = f"Pacemaker does not manage {all_of(names)}"
+            seen = f"Pacemaker has no resource for {all_of(names)}"
             why = "evacuations skip such guests, and they stop with their node"
             fixes = tuple(map(_advise_adoption, names))
             yield Finding(

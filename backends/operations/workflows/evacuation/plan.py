@@ -316,7 +316,7 @@ def describe_strays(cluster: Cluster, name: str) -> Iterator[str]:
     them."""
     node = cluster.node(name)
     for domain in node.unmanaged_domains if node else ():
-        yield f"{domain.name} is running on {name}, and Pacemaker does not manage it"
+        yield f"{domain.name} is running on {name} outside Pacemaker"
     yield from (describe_sighting(vm) for vm in cluster.vms if name in vm.found_on)
 
 
