@@ -359,8 +359,8 @@ def _list_migration_signs(card: Card, migration: Migration) -> list[Span]:
         timeout = f"{mark.word}, timeout in {duration_text(migration.deadline_s)}"
         words = [mark.word] if migration.deadline_s is None else [timeout, mark.word]
         return [(f" {mark.glyph} {word}", mark.tone) for word in words]
-    left = duration_text(migration.deadline_s)
-    words = [f"{mark.word}, {reboot}", reboot, reboot.replace(" in ", " "), left]
+    short = describe_reboot(card.vm, migration, is_short=True) or reboot
+    words = [f"{mark.word}, {reboot}", reboot, short, duration_text(migration.deadline_s)]
     return [(f" {mark.glyph} {word}", Tone.BAD) for word in words]
 
 

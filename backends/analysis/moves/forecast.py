@@ -191,12 +191,12 @@ def reboots_in_s(vm: VM, migration: Migration) -> float | None:
     return migration.deadline_s if copying and not blocks else None
 
 
-def describe_reboot(vm: VM, migration: Migration) -> str | None:
+def describe_reboot(vm: VM, migration: Migration, *, is_short: bool = False) -> str | None:
     """The countdown for a copy in trouble, such as `REBOOT in 0:45`; `None` if it needs none."""
     if (left_s := reboots_in_s(vm, migration)) is None:
         return None
     reboot = "may REBOOT" if throttle_may_help(vm, migration) else "REBOOT"
-    return f"{reboot} in {duration_text(left_s)}"
+    return f"{reboot}{'' if is_short else ' in'} {duration_text(left_s)}"
 
 
 def throttle_may_help(vm: VM, migration: Migration) -> bool:
