@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 
 from textual import events
 from textual.geometry import Offset
@@ -13,6 +14,7 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.model.cluster import NodeState, VMState
 from backends.model.keys import own_key
 from tui.action import ActionSpec
+from tui.actions import why
 from tui.actions.node_failure import FAIL_NODE, POWER_ON
 from tui.app import VmferryApp
 from widgets.base.keymap import bound_key
@@ -21,6 +23,7 @@ _VM, _TARGET = "web1", "bravo"
 _UNFIT_VM, _NODE = "legacy-erp", "charlie"
 _LOST_VM, _LOST_NODE = "gitlab", "delta"
 _FAST_SPEED = 20.0
+_ANSWER_WITHIN_S = 20.0
 _GROUP = "tour"
 _GRIP = 10
 """Cells into the card: there the pointer does not hide its name."""
@@ -145,11 +148,16 @@ class TourApp(VmferryApp):
         main.board.select(_LOST_VM)
         self._send(events.Key(bound_key("w"), None))
         await self._until(lambda: self.screen is not main)
+        with suppress(TimeoutError):
+            await asyncio.wait_for(self._until(self._has_answer), _ANSWER_WITHIN_S)
         await self._say(f"Press {own_key('w')} to see why {_LOST_VM} was rebooted.", 7)
         self._send(events.Key("escape", None))
         await self._until_idle()
         await self._choose(POWER_ON, f"Let's power {_LOST_NODE} back on.")
         await self._until(self._has_rejoined)
+
+    def _has_answer(self) -> bool:
+        return all(worker.is_finished for worker in self.workers if worker.group == why.GROUP)
 
     def _has_rejoined(self) -> bool:
         node = self.get_default_screen().cluster.node(_LOST_NODE)

@@ -13,6 +13,7 @@ from backends.clusters.simulated.mains import Mains
 from support.app_operator import Operator
 from support.app_scene import boots, writes
 from support.paths import ROOT
+from tui.actions.why import ExplainAction
 from tui.tour import Caption, TourApp
 
 
@@ -38,7 +39,16 @@ async def touring(journal, size, stop_at, rest_s=0.01, go_on=None):
 
 
 @pytest.mark.parametrize("size", [(80, 24), (132, 36)])
-async def test_it_moves_refuses_a_reboot_evacuates_and_explains_a_failure(journal, size):
+async def test_it_moves_refuses_a_reboot_evacuates_and_explains_a_failure(
+    journal, size, monkeypatch
+):
+    async def fetch_and_tell(*args):
+        await fetch(*args)
+        is_answered.set()
+
+    fetch, is_answered = ExplainAction._fetch_answers, asyncio.Event()
+    monkeypatch.setattr(ExplainAction, "_fetch_answers", fetch_and_tell)
+
     def shows_menu_or_why(app):
         said = "".join(str(caption.content) for caption in app.screen.query(Caption))
         return "What if" in said or "to see why" in said
@@ -53,6 +63,8 @@ async def test_it_moves_refuses_a_reboot_evacuates_and_explains_a_failure(journa
         assert boots(operator) == before
         assert {name: g.host for name, g in state.guests.items()} == homes | {"web1": "bravo"}
         go_on.set()
+        await operator.until_sees("to see why", step_s=5)
+        assert is_answered.is_set()
         await operator.until_sees("gitlab went down with delta", step_s=5)
         go_on.set()
         await operator.until(lambda: not operator.app.is_playing, "played", step_s=5)
