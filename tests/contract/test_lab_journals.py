@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import shlex
 import shutil
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -15,6 +16,7 @@ from backends.clusters.simulated.state import Guest, MiB
 from backends.journal.format import read
 from backends.journal.intents import EvacuationIntent, MoveIntent
 from backends.journal.store import Journal, Note
+from backends.model.cluster import Constraint, ConstraintKind
 from backends.model.commands import constraint_commands, resource_commands
 from backends.model.errors import VmferryError, WorkflowFailed
 from backends.model.replace import replace
@@ -116,6 +118,35 @@ async def test_a_paused_rolling_reboot_is_continued(tmp_path: Path) -> None:
         assert (left_behind(backend), boots(backend)) == ([], before)
         assert b"vmferry-" not in await backend.configuration()
     assert not list((tmp_path / "acts").glob("*.jsonl"))
+
+
+@virtually
+async def test_a_rolling_reboot_of_journal_4_still_runs_its_update(tmp_path: Path) -> None:
+    folder = SAMPLES / "badc2839-rolling-update"
+    assert '"format":4' in min(folder.glob("*.jsonl")).read_text()
+    journal = Journal(shutil.copytree(folder, tmp_path / "acts"))
+    async with living(rebuild(folder)) as backend:
+        alpha, before = backend.world.state.hosts["alpha"], boots(backend)
+        for entry in find_interrupted(backend, journal).entries:
+            with suppress(WorkflowFailed):  # The evacuation has ended early.
+                await carry_out(resume, backend, entry)
+        await confirm_and_run(await propose_rest(Context(backend, journal)))
+        assert ([each.command for each in alpha.updates.values()], alpha.boots) == (["true"], 2)
+        assert (left_behind(backend), boots(backend)) == ([], before)
+        assert b"vmferry-" not in await backend.configuration()
+    assert not list((tmp_path / "acts").glob("*.jsonl"))
+
+
+def test_record_2_restores_the_home_that_its_move_has_displaced() -> None:
+    cib = (SAMPLES / "badc2839-displaced-home/cib.xml").read_bytes()
+    assert b'name="vmferry-format" value="2"' in cib
+    [record] = parse_cib(cib).records
+    home = Constraint("cli-prefer-web1", "web1", record.displaced.node, ConstraintKind.PREFER)
+    restore = constraint_commands.restore_preference(home, record.prefers, record.displaced.xml)
+    patch = Editor(cib, new_owner("run")).write([restore], [record], ())
+    apply_patch(root := etree.fromstring(cib), patch.argv[-1])
+    assert root.xpath("//rsc_location[@id='cli-prefer-web1']/@node") == ["alpha"]
+    assert not root.xpath("//op/@on-fail | //*[starts-with(@id, 'vmferry-')]")
 
 
 def test_protection_and_tuning_of_the_journal_are_taken_back_in_the_real_cib() -> None:
