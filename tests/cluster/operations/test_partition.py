@@ -55,7 +55,7 @@ async def test_copy_to_partitioned_target_is_aborted_and_next_move_works(
             with partitioned(lab, TARGET):
                 await until(lambda: backend.cluster.queried_node != TARGET, "another node is asked")
                 async with connect(TARGET) as newcomer:
-                    assert newcomer.cluster.quorum
+                    await until(lambda: newcomer.cluster.quorum, "a newcomer finds the quorum")
                 await until(lambda: not is_copying(lab, VM), "the copy is aborted")
         assert isinstance(await failure_of(move), WorkflowFailed)
         vm = found(backend, VM)

@@ -50,23 +50,25 @@ def main() -> int:
         loop = asyncio.get_running_loop()
         loop.add_signal_handler(signal.SIGUSR1, break_screen, app)
 
-    open_backend = backend.open
+    open_backend, close_backend = backend.open, backend.close
 
     async def open_and_listen() -> None:
         asyncio.get_running_loop().add_signal_handler(signal.SIGUSR2, fail_copy)
         await open_backend()
 
-    VmferryApp.on_ready, backend.open = on_ready, open_and_listen
-    code = run_command_line(sys.argv[2:], lambda _: backend)
-    cluster = backend.world.cluster()
-    vm = cluster.vm("web1")
-    state = {
-        "reboots": guest.boots - boots,
-        "migrates": bool(cluster.migrations),
-        "clean": not (cluster.records or cluster.failures or vm.constraints or vm.maintenance),
-    }
-    (Path.home() / "cluster.json").write_text(json.dumps(state))
-    return code
+    async def close_and_report() -> None:
+        await close_backend()
+        cluster = backend.world.cluster()
+        vm = cluster.vm("web1")
+        state = {
+            "reboots": guest.boots - boots,
+            "migrates": bool(cluster.migrations),
+            "clean": not (cluster.records or cluster.failures or vm.constraints or vm.maintenance),
+        }
+        (Path.home() / "cluster.json").write_text(json.dumps(state))
+
+    VmferryApp.on_ready, backend.open, backend.close = on_ready, open_and_listen, close_and_report
+    return run_command_line(sys.argv[2:], lambda _: backend)
 
 
 if __name__ == "__main__":

@@ -101,7 +101,8 @@ def test_the_wait_without_a_screen_can_be_ended(home, number):
 def test_sigterm_waits_for_no_migration_even_if_sighup_follows(home, front_end):
     with front_end(home) as terminal:
         terminal.process.terminate()
-        assert terminal.hang_up() == 130
+        # The hang-up may come so late that only Python's own exit is left for it to end.
+        assert terminal.hang_up() in (130, -signal.SIGHUP)
     assert read_cluster(home) == LEFT
 
 
