@@ -42,6 +42,7 @@ from backends.model.errors import Refused, Unknown, VmferryError, WorkflowFailed
 from backends.model.other_cib import OtherCib
 from backends.model.plan import (
     Action,
+    ActionKind,
     Command,
     FailedOperation,
     Plan,
@@ -415,7 +416,7 @@ class Backend(ABC):
             if keep:
                 predictions = {name: replace(p, cleared=None) for name, p in predictions.items()}
             anyway = await self.simulate(()) if _concern_others(vms, predictions) else ()
-            assessed = _assessed(cluster, vms, predictions, anyway)
+            assessed = self._assess(cluster, vms, predictions, anyway)
             verdicts |= await self._advise_on_ties(cluster, assessed)
         return {name: verdicts[name] for name in names if name in verdicts}
 
@@ -432,8 +433,27 @@ class Backend(ABC):
                 async for predictions in coming:
                     if anyway is None and _concern_others(vms, predictions):
                         anyway = await self.simulate(())
-                    assessed = _assessed(cluster, vms, predictions, anyway or ())
+                    assessed = self._assess(cluster, vms, predictions, anyway or ())
                     yield await self._advise_on_ties(cluster, assessed)
+
+    def _assess(
+        self,
+        cluster: Cluster,
+        vms: Sequence[str],
+        predictions: Mapping[str, Prediction],
+        anyway: Sequence[Action],
+    ) -> dict[str, Verdict]:
+        """`anyway`: what the cluster would do without the move. It is asked for later than the
+        predictions, so it lacks a migration that has ended in between."""
+        now = self.cluster
+        places = {vm.id: vm.node for vm in now.vms} | {m.vm: m.target for m in now.migrations}
+        verdicts = {}
+        for name, prediction in predictions.items():
+            migrations = (each for each in prediction.moved if each.kind is ActionKind.MIGRATE)
+            begun = (each for each in migrations if places.get(each.resource) == each.target)
+            caused = prediction.without((*anyway, *begun), vms)
+            verdicts[name] = assess_move(cluster, tuple(vms), name, caused)
+        return verdicts
 
     async def _advise_on_ties(
         self, cluster: Cluster, verdicts: Mapping[str, Verdict]
@@ -467,7 +487,7 @@ class Backend(ABC):
             for vm, predictions in (await self.predict_separately(some, asked)).items():
                 if anyway is None and _concern_others([vm], predictions):
                     anyway = await self.simulate(())
-                verdicts[vm] |= _assessed(cluster, [vm], predictions, anyway or ())
+                verdicts[vm] |= self._assess(cluster, [vm], predictions, anyway or ())
         return verdicts
 
     async def plan(self, vms: Sequence[str], node: str, *, keep: bool = False) -> Plan:
@@ -533,19 +553,6 @@ def _refusals(cluster: Cluster, vms: Sequence[str], nodes: Sequence[str]) -> dic
             raise Unknown(f"no node {name!r} in this cluster", fix=f"the nodes are: {known}")
     found = {name: refusal(cluster, tuple(vms), name) for name in nodes}
     return {name: verdict for name, verdict in found.items() if verdict is not None}
-
-
-def _assessed(
-    cluster: Cluster,
-    vms: Sequence[str],
-    predictions: Mapping[str, Prediction],
-    anyway: Sequence[Action],
-) -> dict[str, Verdict]:
-    """`anyway`: what the cluster would do without the move."""
-    return {
-        name: assess_move(cluster, tuple(vms), name, prediction.without(anyway, vms))
-        for name, prediction in predictions.items()
-    }
 
 
 def _concern_others(vms: Sequence[str], predictions: Mapping[str, Prediction]) -> bool:

@@ -46,7 +46,8 @@ class TaskList:
     ) -> list[Task]:
         """List the larger tasks, their checklist, and the other migrations, those in trouble first.
         The checklist is shortened so that all fits on so many lines."""
-        queue = queue if queue is not None and not queue.finished else None
+        if queue and queue.finished and not any(each.is_move for each in self._runner.under_way):
+            queue = None  # Until then, its line stands for the last check of the guests, too.
         self._gone_since = {
             node: self._gone_since.get(node, cluster.taken_at) for node in assessment.rebooting
         }
@@ -106,7 +107,8 @@ class TaskList:
         power: RunningAction | None,
     ) -> list[Task]:
         """Return a line for the queue, and for each action that no other line stands for."""
-        if queue is not None and len(queue.items) == 1 and not queue.having(ItemState.QUEUED):
+        is_one_drop = sum(action.is_move for action in self._runner.under_way) < 2
+        if is_one_drop and queue and len(queue.items) == 1 and not queue.having(ItemState.QUEUED):
             queue = None  # The line of its migration says it all.
         moving = {migration.vm for migration in cluster.migrations}
         listed = moving.union(item.vm for item in queue.items) if queue else moving
@@ -114,6 +116,7 @@ class TaskList:
         tasks = []
         for action in self._runner.under_way:
             has_line = action.whole_node or action.is_rescue or listed.isdisjoint(action.vms)
+            has_line = has_line and not (action.is_move and queue_line)
             if action in (reboot, power) or not has_line or self._runner.is_superseded(action):
                 continue
             title = (f"◔ {action.what[:1].upper()}{action.what[1:]}", Tone.BUSY)
@@ -227,7 +230,8 @@ def _queue(queue: QueueState, vms: Sequence[Item], migrating: list[str]) -> Task
         facts.append((f"{running[0].vm}: {running[0].text or 'checking'}", Tone.MUTED))
     elif waiting and len(queue.items) == 1:  # Several have a checklist.
         facts.append((f"next: {waiting[0].vm}", Tone.MUTED))
-    return Task(("◷ Queue", Tone.BUSY), tuple(facts), (*_list_queue_keys(queue), ("z", "Stop")))
+    keys = () if queue.finished else (*_list_queue_keys(queue), ("z", "Stop"))
+    return Task(("◷ Queue", Tone.BUSY), tuple(facts), keys)
 
 
 def _add_sample(samples: tuple[Sample, ...], migration: Migration, at: float) -> tuple[Sample, ...]:

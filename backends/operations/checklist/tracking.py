@@ -79,12 +79,11 @@ def add_moves(checklist: Checklist, proposal: AnyProposal, cluster: Cluster) -> 
         if leaves and not action.is_blocked:
             targets.setdefault(action.resource, action.target)
     checklist = replace(checklist, may_stop=(*checklist.may_stop, *proposal.stakes.stopped))
-    others = (trip for trip in checklist.vms if trip.name not in targets)
     trips = _plan_trips(checklist, targets, cluster)
     if not proposal.work.evacuates:
         wanted = {vm: each.node for each in proposal.migrations.verdicts for vm in each.vms}
         trips = tuple(replace(trip, wanted=wanted.get(trip.name)) for trip in trips)
-    return replace(checklist, vms=(*others, *trips))
+    return _put_trips(checklist, trips)
 
 
 def is_notice(progress: Progress) -> bool:

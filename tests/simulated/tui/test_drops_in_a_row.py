@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import pytest
 
+from backends.analysis.health.problems import Assessment
 from backends.analysis.moves.queue import ItemState
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import GiB
 from backends.model.commands import constraint_commands
 from backends.model.errors import Refused
 from backends.model.plan import VerdictKind
+from backends.model.replace import replace
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from backends.operations.workflows.move.proposal import propose_move
 from backends.operations.workflows.move.start import send_moves
@@ -18,6 +20,8 @@ from support.operations.scene import place
 from support.recording_ui import Table, text
 from support.waiting import until
 from tui.actions.rescue import RescueAction
+from tui.session.reboot import RebootService
+from tui.session.tasks import TaskList
 from widgets.base.selection import Selection
 
 
@@ -267,3 +271,47 @@ async def test_a_node_that_a_colleague_empties_is_not_green(table, backend, jour
     assert verdicts["bravo"].kind is VerdictKind.LIVE
     assert verdicts["charlie"].kind is VerdictKind.SIDE_EFFECTS
     assert "is evacuating charlie" in verdicts["charlie"].reasons[-1]
+
+
+@pytest.mark.parametrize("state_lags", [False, True])
+async def test_a_move_that_ends_while_a_drop_is_planned_is_no_side_effect_and_is_counted(
+    table, backend, monkeypatch, state_lags
+):
+    predict = backend.predict
+
+    async def predict_slowly(vms, nodes):
+        """Like Pacemaker, it lists the migration under way."""
+        if vms != ("build-7",):
+            return await predict(vms, nodes)
+        under_way = backend.world.simulate(())
+        own = (await predict(vms, nodes))["bravo"]
+        if state_lags:
+            backend.world.advance(60)
+        else:
+            await until(lambda: table.queue.has("web1", ItemState.DONE), "the first arrival")
+        return {"bravo": replace(own, moved=(*own.moved, *under_way))}
+
+    await drop(table, "web1", "bravo")
+    await drop(table, "dns1", "bravo")
+    await until(lambda: any(each.percent for each in backend.cluster.migrations), "a copy")
+    monkeypatch.setattr(backend, "predict", predict_slowly)
+    table.moving.dropped(("build-7",), "bravo")
+    dialog = await table.proposal()
+    assert [each.resource for each in dialog.enter.then.args[-1].work.actions] == ["build-7"]
+    dialog.enter.then()
+    await finish(table)
+    assert "3 of 3 VMs moved live" in table.ui.said[-1]
+
+
+async def test_finished_moves_do_not_return_to_the_panel(table, backend, monkeypatch):
+    tasks, titles = TaskList(table.runner, RebootService(table.runner), None), set()
+
+    def draw():
+        lines = tasks.current(backend.cluster, Assessment(), table.queue.state, 9)
+        titles.update(line.title[0] for line in lines)
+
+    for vm in ("web1", "dns1", "build-7"):
+        await drop(table, vm, "bravo")
+    monkeypatch.setattr(table.ui, "redraw", draw)
+    await finish(table)
+    assert "◷ Queue" in titles and not [title for title in titles if "Moving" in title]
