@@ -142,7 +142,7 @@ class Table:
             session_history=SessionHistory(self.runner, session_events, time.time),
         )
         self.audits = AuditService(self.runner)
-        self.runner.last_findings = lambda: (self.doctor.report, self.audits.audit)
+        self.runner.last_findings = lambda: (self.doctor.report, self.audits.current)
         self.moving = MoveAction(
             self.runner,
             board=self.board,

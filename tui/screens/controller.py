@@ -59,11 +59,13 @@ class Controller:
         self.migration_warnings = MigrationWarnings(runner)
         self._arrivals = ArrivalWatch(runner, clock)
         self.doctor = doctor = DoctorService(runner, clock, self._examined)
-        self.audits = AuditService(runner, last_report=lambda: doctor.report)
-        runner.last_findings = lambda: (doctor.report, self.audits.audit)
+        self.queue = queue = QueueService(runner, doctor.adjust)
+        self.audits = AuditService(
+            runner, last_report=lambda: doctor.report, is_moving=queue.is_moving
+        )
+        runner.last_findings = lambda: (doctor.report, self.audits.current)
         self.guests = GuestService(runner)
         self.logs = LogService(runner, clock)
-        self.queue = queue = QueueService(runner, doctor.adjust)
         self.reboot = RebootService(runner)
         self.power = PowerService(runner)
         self.failback = FailbackService(runner, self.session_events.former_vms)

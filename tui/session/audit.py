@@ -12,7 +12,7 @@ from functools import partial
 from importlib import import_module
 
 from backends.aio.threads import trim_memory
-from backends.analysis.moves.verdict import deciding_for_losses
+from backends.analysis.moves.verdict import deciding_besides_moves, deciding_for_losses
 from backends.audit.failover import with_findings
 from backends.audit.memory import memory_state, most_needed, with_memory
 from backends.model.audit import Audit
@@ -30,9 +30,6 @@ RETRY_S = 15.0
 MANY_VMS = 100
 COMPARE_EVERY_S = 3.0
 """How often memory is compared in a cluster with more than `MANY_VMS`."""
-CLEARED_WITHIN_S = 2.5
-"""When a VM has arrived, the constraint of its move is usually removed next. One audit does for
-both changes."""
 
 
 @dataclass(slots=True)
@@ -59,7 +56,9 @@ class AuditService:
         runner: ActionRunner,
         monotonic: Callable[[], float] = time.monotonic,
         last_report: Callable[[], Report | None] = lambda: None,
+        is_moving: Callable[[], bool] = lambda: False,
     ) -> None:
+        self._is_moving = is_moving
         self._last_report = last_report
         self._report: Report | None = None
         self._runner = runner
@@ -70,9 +69,9 @@ class AuditService:
         self._at_rest = Budget(share=0.002, credit_s=1.0)
         """A node runs at most two schedulers at a time: this is 0.4 % of a core there."""
         self._compare_at = 0.0
-        self._migrating: set[str] = set()
-        self._awaited: tuple[set[str], float] = (set(), 0.0)
-        """VMs that have just arrived, and until when their constraints are waited for."""
+        self._shown: Audit | None = None
+        self._before_moves: object = None
+        """`deciding_besides_moves` before our own moves; `None` if it has changed during them."""
         self._seen: Cluster | None = None
         self._deciding: object = None
         """What decides the answer in `_seen`."""
@@ -87,6 +86,20 @@ class AuditService:
 
     @property
     def audit(self) -> Audit | None:
+        """The answer to show. Our own moves leave it as it is, because their constraints and the
+        memory that they take twice are temporary. A lost node or a failure ends that."""
+        deciding = deciding_besides_moves(self._runner.backend.cluster)
+        if not self._is_moving():
+            self._before_moves = deciding
+        elif deciding != self._before_moves:
+            self._before_moves = None
+        elif self._shown is not None:
+            return self._shown if self._can_ask() else None
+        self._shown = self.current
+        return self._shown
+
+    @property
+    def current(self) -> Audit | None:
         """The answer for the cluster as it is now; `None` if there is none yet, or if the scheduler
         cannot be asked."""
         cluster = self._runner.backend.cluster
@@ -116,8 +129,8 @@ class AuditService:
 
     @property
     def is_checking(self) -> bool:
-        """Whether the answer for the cluster as it is now is still to come."""
-        return self._can_ask() and self._is_outdated()
+        """Whether the answer to show is still to come."""
+        return self.audit is None and self._can_ask() and self._is_outdated()
 
     def begin(self) -> None:
         """Ask from now on. Before, the first board and the doctor have precedence."""
@@ -127,18 +140,8 @@ class AuditService:
 
     def follow(self) -> None:
         """Notice a new state of the cluster."""
-        migrating = {each.vm for each in self._runner.backend.cluster.migrations}
-        arrived, now = self._migrating - migrating, self._monotonic()
-        if arrived and now >= self._awaited[1] + CLEARED_WITHIN_S:  # not again and again
-            self._awaited = arrived, now + CLEARED_WITHIN_S
-        self._migrating = migrating
         if self.is_checking:
             self._changed.set()
-
-    def _awaits_clearing(self) -> bool:
-        arrived, until = self._awaited
-        vms = filter(None, map(self._runner.backend.cluster.vm, arrived))
-        return self._monotonic() < until and any(vm.constraints for vm in vms)
 
     def _can_ask(self) -> bool:
         cluster = self._runner.backend.cluster
@@ -170,10 +173,10 @@ class AuditService:
         """The budget from which to ask now; `None` if there is no reason to ask."""
         if any(action.is_rescue for action in self._runner.under_way):
             return None  # The answer would only be about its maintenance mode, which soon ends.
-        if not self._can_ask() or self._awaits_clearing():
+        if not self._can_ask():
             return None
         expired = self._monotonic() >= self._expires_at
-        if self._is_outdated() or (expired and self.failure is not None):
+        if self.is_checking or (expired and self.failure is not None):
             return self._after_changes
         if expired or self._runner.backend.cluster.version != self._version:
             return self._at_rest

@@ -65,7 +65,7 @@ class HealthMonitor:
         self._monotonic = monotonic
         self._mobilities: Mapping[str, Mobility] = {}
         self._asked: tuple[object, ...] | None = None
-        """What the answers are based on."""
+        """What the answers are based on; only its last part if they are known to be outdated."""
         self._asking = False
         self._next_at = 0.0
         self.causes = HealthInputs()
@@ -155,21 +155,24 @@ class HealthMonitor:
 
     def follow(self, cluster: Cluster) -> None:
         """Ask again if what the answers are based on has changed, and the pause is over."""
-        if cluster.version is None or self._doctor.report is None or cluster.migrations:
-            return  # while something migrates, the scheduler would leave everything where it is
-        basis = _basis(cluster)
-        if basis == self._asked:
+        if cluster.version is None or self._doctor.report is None:
             return
+        basis = _basis(cluster)
+        if self._asked is not None and basis[-1] != self._asked[-1]:
+            self._mobilities, self._asked, self._next_at = {}, basis[-1:], 0.0
+        if basis == self._asked or cluster.migrations or self._queue.is_moving():
+            return  # while something migrates, the scheduler would leave everything where it is
         if any(each.kind is MobilityKind.STAYS for each in self._mobilities.values()):
             known = self._mobilities.items()  # what held a VM is often over after a moment
             self._mobilities = {vm: m for vm, m in known if m.kind is not MobilityKind.STAYS}
-        other_nodes = self._asked is not None and basis[-1] != self._asked[-1]
-        if other_nodes and self._mobilities:
-            self._mobilities = {}
-        self.ask(at_once=other_nodes)
+        self.ask()
 
     def ask(self, *, at_once: bool = False) -> None:
-        """Ask how each VM could leave its node; `at_once`: without a pause, after a new report."""
+        """Ask how each VM could leave its node; `at_once`: without a pause, after a new report.
+        Our own moves put that off, because their temporary constraints would decide the answers."""
+        if self._queue.is_moving():
+            self._asked, self._next_at = self._asked and self._asked[-1:], 0.0
+            return
         if self._asking or (not at_once and self._monotonic() < self._next_at):
             return
         self._asking = True
@@ -187,7 +190,8 @@ class HealthMonitor:
         finally:
             self._asking = False
             self._next_at = self._monotonic() + REST_FACTOR * (self._monotonic() - began)
-        if report is not self._doctor.report or basis[-1] != _basis(backend.cluster)[-1]:
+        other_nodes = basis[-1] != _basis(backend.cluster)[-1]
+        if report is not self._doctor.report or other_nodes or self._queue.is_moving():
             self.ask(at_once=True)  # the answer is already out of date
             return
         self._mobilities, self._asked = found, basis
@@ -237,7 +241,7 @@ class HealthMonitor:
         """Verdicts of all nodes on a dragged VM are newer than the answer for it."""
         cluster, report = self._runner.backend.cluster, self._doctor.report
         complete = verdicts.keys() >= {node.name for node in cluster.nodes}
-        if complete and len(vms) == 1 and report is not None:
+        if complete and len(vms) == 1 and report is not None and not self._queue.is_moving():
             found = best_mobility(cluster, verdicts.values(), report)
             self._mobilities = {**self._mobilities, vms[0]: found}
 

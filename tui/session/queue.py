@@ -50,6 +50,15 @@ class QueueService:
         """Whether a new move would wait behind others in the running queue."""
         return self._takes_more and self.state is not None and not self.state.finished
 
+    def is_moving(self) -> bool:
+        """Whether our own moves are running, from their preparation to their last check."""
+        state = self.state
+        is_open = state is not None and not state.finished
+        if is_open and state is not None and state.paused and not state.having(ItemState.RUNNING):
+            return False
+        actions = self._runner.under_way
+        return any(a.is_move or a.node or (a.reboots_nodes and is_open) for a in actions)
+
     def with_wait(self, dialog: Confirmation) -> Confirmation:
         """Return the dialog of new moves with a line on what they wait for, if anything."""
 

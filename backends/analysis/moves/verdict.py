@@ -515,13 +515,18 @@ def deciding_state(cluster: Cluster) -> object:
     )
 
 
+def deciding_besides_moves(cluster: Cluster) -> object:
+    """What decides an audit, and is not changed by a move that goes well."""
+    nodes = [(node.name, node.state, node.hypervisor.state, node.health) for node in cluster.nodes]
+    return nodes, cluster.quorum, cluster.failures, cluster.fail_counts, cluster.fencing
+
+
 def deciding_for_losses(cluster: Cluster) -> object:
     """The same for an audit. Failures count too, since they keep VMs from nodes and show that a
     fence device is broken, and so do the resources that VMs may need."""
     return (
         deciding_state(cluster),
-        (cluster.quorum, cluster.failures, cluster.fail_counts, cluster.fencing),
-        [node.health for node in cluster.nodes],
+        deciding_besides_moves(cluster),
         [vm.obstacles for vm in cluster.vms],
         [each.roles for each in cluster.resources],
     )

@@ -13,6 +13,7 @@ from backends.journal.store import Journal
 from backends.model.audit import Audit
 from backends.model.cluster import Cluster, Fencing
 from backends.model.errors import TimedOut
+from backends.operations.workflows.move.proposal import propose_move
 from support.app_operator import at_the_app
 from support.waiting import until
 from tui.session import audit as node_losses
@@ -153,3 +154,37 @@ async def test_the_dialog_of_a_move_says_that_it_mends_it(
         await operator.until_sees(
             "afterwards the cluster can again survive the failure of any one node"
         )
+
+
+@pytest.mark.parametrize("loses_node", [False, True])
+async def test_verdicts_hold_still_during_our_own_moves_unless_a_node_is_lost(
+    backend: SimulatedBackend, journal: Journal, loses_node: bool
+) -> None:
+    async with at_the_app(backend, journal, size=(160, 40)) as operator:
+        session = operator.controller
+        monitor, audits = session.health_monitor, session.audits
+        await operator.until(lambda: audits.audit and monitor.assessment.mobilities, "verdicts")
+        audit, mobilities = audits.audit, monitor.assessment.mobilities
+        session.queue.enqueue(await propose_move(session.runner.context, ["web1"], "bravo"))
+
+        def has_ended() -> bool:
+            if not session.runner.under_way:
+                return True
+            monitor.ask(at_once=True)  # as after each report of the doctor
+            assert operator.sees("✔ N+1 OK") and audits.audit is audit
+            assert monitor.assessment.mobilities is mobilities
+            return False
+
+        await operator.until(lambda: has_ended() or backend.cluster.migrations, "the copy")
+        assert session.runner.context.audit is not audit, "plans need the present cluster"
+        if loses_node:
+            backend.world.kill("charlie")
+            await backend.refresh()
+            assert audits.audit is None
+            await operator.until(lambda: not monitor.assessment.mobilities, "dropped", step_s=0)
+            await operator.until(lambda: audits.audit, "a new audit", step_s=0)
+            assert session.queue.is_moving() and not audits.audit.is_survived
+        else:
+            await operator.until(has_ended, "the end")
+            await operator.until(lambda: audits.audit not in (None, audit), "a new audit")
+            await operator.until(lambda: monitor.assessment.mobilities is not mobilities, "asked")
