@@ -212,7 +212,6 @@ class MainScreen(StackedScreen[None]):
         self._draw_situation(keys=not only_numbers)
         self._fit_details()
         self.switcher.view.draw(newest)
-        self.query_one(Details).follow(newest)
         self._draw_tasks(newest)
         self._draw_details()
 

@@ -1,4 +1,4 @@
-"""A load, or the memory that a migration has left, over time, with a scale. Pure."""
+"""A load over time, with a scale. Pure."""
 
 from __future__ import annotations
 
@@ -47,14 +47,13 @@ class Samples(Struct, frozen=True):
         return Samples(subject, (*percents, percent), (*times, at))
 
 
-def chart(samples: Samples, width: int, top: str = "100%") -> Iterator[Content]:
-    """The samples as columns, `width` cells with the scale; gaps where nothing is known.
-    `top`: what 100 % stands for."""
+def chart(samples: Samples, width: int) -> Iterator[Content]:
+    """The samples as columns, `width` cells with the scale; gaps where nothing is known."""
     room = max(1, width - 5)
     columns = samples.columns(room)
     for line in range(_LINES):
         bars = "".join(_cell(percent, _LINES - 1 - line) for percent in columns)
-        mark = {0: top, _LINES - 1: "0"}.get(line, "")
+        mark = {0: "100%", _LINES - 1: "0"}.get(line, "")
         scale = styled(f"{mark:>4}{'┤' if mark else '│'}", Tone.MUTED)
         yield Content.assemble(scale, styled(bars, Tone.ACCENT))
     began = f"{duration_text(samples.span_s)} ago"

@@ -25,14 +25,12 @@ from backends.model.cluster import VM, Cluster, Migration, Operation, Phase, VMS
 from backends.model.findings import Report
 from backends.model.guest import Traffic
 from backends.model.text import (
-    bytes_short,
     bytes_text,
     duration_text,
     moment_text,
     percent_text,
     rate_text,
 )
-from widgets.base.bar import draw_bar
 from widgets.base.content import heading, marked, styled
 from widgets.base.facts import constraint_text, failures_of, field, keyed, problems_of
 from widgets.base.marks import (
@@ -69,23 +67,6 @@ class Details(VerticalScroll, can_focus=False):
     def __init__(self) -> None:
         super().__init__()
         self._loads = Samples()
-        self._copies: dict[str, Samples] = {}
-
-    def follow(self, cluster: Cluster) -> None:
-        """Note how much memory each migration has left, also while it is not selected."""
-        self._copies = {
-            each.vm: self._copies.get(each.vm, Samples()).after(
-                each.vm, 100 * each.remaining_bytes / each.total_bytes, cluster.taken_at
-            )
-            for each in cluster.migrations
-            if each.total_bytes and each.remaining_bytes is not None
-        }
-
-    def _copy_chart(self, migration: Migration | None) -> Iterator[Content]:
-        if migration is not None and migration.vm in self._copies:
-            yield Content.styled("Memory left to copy", "bold $primary")
-            top = bytes_short(migration.total_bytes)
-            yield from chart(self._copies[migration.vm], CHART_WIDTH, top)
 
     def compose(self) -> ComposeResult:
         yield ChangingText()
@@ -117,8 +98,7 @@ class Details(VerticalScroll, can_focus=False):
         judged = assessment or Assessment()
         if vm is not None and (known := cluster.vm(vm)) is not None:
             self._loads = self._loads.after(vm, known.cpu_percent, cluster.taken_at)
-            copy = self._copy_chart(cluster.migration(vm))
-            lines = [*vm_lines(cluster, known, judged, since or {}, self._chart(), traffic, copy)]
+            lines = [*vm_lines(cluster, known, judged, since or {}, self._chart(), traffic)]
         elif node is not None and (host := cluster.node(node)) is not None:
             self._loads = self._loads.after(node, host.cpu_percent, cluster.taken_at)
             lines = [*node_lines(cluster, host, judged, self._chart())]
@@ -134,7 +114,6 @@ def vm_lines(
     since: Mapping[str, float],
     chart: Iterable[Content] = (),
     traffic: Traffic | None = None,
-    copy_chart: Iterable[Content] = (),
 ) -> Iterator[Content]:
     yield styled(vm.id, Tone.STRONG)
     mark = state_mark(vm)
@@ -142,8 +121,7 @@ def vm_lines(
     stale = is_stale(vm, node_silent=vm.node in silent_nodes(cluster), pacemaker_silent=silent)
     yield Content.assemble(marked(last_known(mark) if stale else mark), _place(vm))
     if (migration := cluster.migration(vm.id)) is not None:
-        forecast = assessment.forecasts.get(vm.id)
-        yield from _migration(cluster, vm, migration, forecast, copy_chart)
+        yield from _migration(cluster, vm, migration, assessment.forecasts.get(vm.id))
     elif vm.state in (VMState.BLOCKED, VMState.FAILED) and not is_guarded_after_migration(vm):
         yield Content("")
         yield keyed("a", "recover it without restarting the guest")
@@ -160,7 +138,8 @@ def vm_lines(
         yield field("tags", " ".join(vm.tags))
     if not cluster.report:
         yield from _guest(vm, assessment.addresses.get(vm.id), traffic or Traffic())
-    yield field("uptime", _running_since(vm, cluster.taken_at) or "unknown")
+    if (uptime := measure_uptime(vm, cluster.taken_at)) and not uptime.is_since_arrival:
+        yield field("uptime", duration_text(uptime.seconds))
     yield field("group", vm.group or "none")
     yield field("agent", vm.agent)
     yield field("managed", "yes" if vm.managed else "no, Pacemaker does not manage it")
@@ -201,14 +180,6 @@ def _rates(*rates_bytes_per_s: float | None) -> str:
     return "  ".join(map(rate_text, rates_bytes_per_s))
 
 
-def _running_since(vm: VM, now: float) -> str | None:
-    uptime = measure_uptime(vm, now)
-    if uptime is None:
-        return None
-    what = "since it arrived here" if uptime.is_since_arrival else "since it started"
-    return f"{duration_text(uptime.seconds)}, {what}"
-
-
 def device_lines(report: Report | None, vm: str) -> Iterator[Content]:
     """The disks and networks of a VM, as the doctor read them."""
     devices = report.devices.get(vm) if report is not None else None
@@ -229,32 +200,18 @@ def _place(vm: VM) -> Content:
 
 
 def _migration(
-    cluster: Cluster,
-    vm: VM,
-    migration: Migration,
-    forecast: Forecast | None,
-    chart: Iterable[Content],
+    cluster: Cluster, vm: VM, migration: Migration, forecast: Forecast | None
 ) -> Iterator[Content]:
+    """What the panel leaves out, or shows only if it has room."""
     yield from heading("Migration")
     way = styled(f"{migration.source} → {migration.target or '?'}  ")
     yield Content.assemble(way, styled(migration.activity, Tone.MOVING))
-    percent = migration.percent
-    number = styled(f" {percent_text(percent)}")
-    yield Content.assemble(draw_bar(percent, 24, Tone.MOVING), number)
     yield from _forecast(cluster, vm, migration, forecast)
-    yield from chart
-    left, total = bytes_text(migration.unsent_bytes), bytes_text(migration.size_bytes)
-    yield field("left", f"{left} of {total}")
-    yield field("rate", rate_text(migration.rate_bytes_per_s))
     yield field("dirty rate", rate_text(migration.dirty_rate_bytes_per_s))
     yield field("pass", migration.iteration and migration.pass_number)
     if migration.pass_bytes:
         yield field("last counts", " → ".join(map(bytes_text, migration.pass_bytes)))
-    if migration.throttle_percent:
-        yield field("throttled", f"{migration.throttle_percent} % of its CPU time")
     yield field("elapsed", duration_text(migration.elapsed_s))
-    time_left = forecast.time_left if forecast is not None else None
-    yield field("time", time_left.text if time_left is not None else None)
     yield field("timeout in", duration_text(migration.deadline_s))
 
 

@@ -80,17 +80,6 @@ async def test_a_stalled_migration_shows_its_rates_and_what_will_happen(journal)
         assert operator.backend.cluster.migration("web1").stalled
 
 
-async def test_the_details_of_a_migration_show_how_its_memory_has_shrunk(backend, journal):
-    async with at_the_app(backend, journal) as operator:
-        colleague_moves(operator, "web1", "bravo")
-        await let_pass(operator, 6)
-        operator.board.select("web1")
-        await let_pass(operator, 1)
-        await operator.press("i")
-        await operator.until_sees("Memory left to copy", step_s=0)
-        assert operator.sees("8G┤")
-
-
 async def test_a_vm_that_is_down_comes_before_the_node_that_took_it_down(journal):
     async with at_the_app(SimulatedBackend(2, 6, 1, 0, "node-loss"), journal) as operator:
         header = r"quorum  ✖ db-replica DOWN since [\d:]+: anti-colocated with db-primary"

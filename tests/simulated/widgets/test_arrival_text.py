@@ -39,7 +39,7 @@ async def test_a_copy_that_never_ends_does_not_arrive_either() -> None:
     assert "stalled" in told
     assert "web01's migration is not converging" in told
     assert "stalled, REBOOT in 1:40" in told
-    assert "time         –" in told and "timeout in   1:40" in told
+    assert "timeout in   1:40" in told
     assert "1:17" not in told
 
 
@@ -48,10 +48,8 @@ async def test_a_copy_that_comes_late_is_told_with_one_number() -> None:
     assert "late" in told
     assert "web01 is likely to hit the migrate_to timeout" in told
     assert "late, REBOOT in 1:40" in told
-    assert "time         about 2:30 left" in told
 
 
 async def test_in_the_first_pass_the_time_left_is_a_rough_one() -> None:
     told = await told_of(replace(COPY, iteration=1, eta_s=None, remaining_bytes=1 << 30))
     assert "≤0:10 this pass" in told
-    assert "time         under 0:10 left (first copy)" in told

@@ -109,7 +109,7 @@ async def test_a_vm_tells_its_disks_its_networks_since_when_it_runs_and_its_load
     for pattern in (
         r"vda +vms/web1",
         r"network +br0  52:54:00:",
-        r"uptime +\S+, since it started",
+        r"uptime +\d",
         r"CPU over time",
         r"100%┤",
         r"   0┤",
