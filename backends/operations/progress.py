@@ -75,6 +75,11 @@ class Progress(Struct, frozen=True):
         return self.is_command and self.stage in (Stage.PREPARING, Stage.MOVING, Stage.CLEARING)
 
     @property
+    def is_plumbing(self) -> bool:
+        """Return whether it only says how vmferry goes about its work."""
+        return self.is_command or self.is_detail
+
+    @property
     def line(self) -> str:
         """Return the text for an operator, who must not take a command's purpose for an order."""
         if self.is_output:

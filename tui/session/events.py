@@ -53,9 +53,6 @@ _VISIBLE_IN_STATE = frozenset({Stage.FOLLOWING, Stage.MOVING, Stage.PROVING, Sta
 _WITH_IT = frozenset({Stage.MOVING, Stage.FOLLOWING})
 """Stages of an action that follows a migration to its end."""
 
-_HOLDING = frozenset({Stage.GUARDING, Stage.PROBING, Stage.RELEASING})
-"""Stages whose commands put a resource into maintenance mode, probe it, and take it out again."""
-
 _BY_ABORT = frozenset({"migration-failed", "vm", "failure"})
 """Events that an abort causes on purpose, until its VM runs again."""
 
@@ -207,25 +204,27 @@ class SessionEvents:
         self.unread = tuple(each for each in left if incident and each.key != incident.key)
 
     def reported(self, report: Progress) -> None:
-        """Note a step of one of our actions."""
+        """Note a step of one of our actions. Its commands have a view of their own."""
         if report.is_output:
             return  # An update prints enough lines to push out every event.
         if report.stage in _WITH_IT:
             self._ours.add(report.vm)
         if report.stage is Stage.ABORTING:
             self._aborted.add(report.vm)
-        is_for_node = report.is_command and report.stage is Stage.MOVING and not report.vm
-        is_routine = report.stage in _VISIBLE_IN_STATE or report.is_routine_command
-        if not is_routine or is_for_node or report.is_note:
-            done = report.stage is Stage.DONE
-            severity = Severity.GOOD if done else Severity.NEUTRAL
-            severity = Severity.WARNING if report.partial else severity
-            is_detail = report.is_command and report.stage in _HOLDING
-            self._note("report", severity, report.line, report.vm, is_detail=is_detail)
-            if done and report.vm in self._ours:
-                self._ours.discard(report.vm)
-                if self._arrived.pop(report.vm, None) is None:
-                    self._said.add(report.vm)
+            if report.is_command:  # Nothing else says when the abort was sent.
+                report = Progress(report.vm, report.stage, f"aborting the migration of {report.vm}")
+        if report.is_command or (report.stage in _VISIBLE_IN_STATE and not report.is_note):
+            return
+        done, at = report.stage is Stage.DONE, self._clock()
+        if done and report.vm in self._ours:
+            self._ours.discard(report.vm)
+            if arrival := self._arrived.pop(report.vm, None):
+                at = arrival.at  # The cleanup may have waited for other migrations.
+            else:
+                self._said.add(report.vm)
+        severity = Severity.GOOD if done else Severity.NEUTRAL
+        severity = Severity.WARNING if report.partial else severity
+        self.note([Event(at, "report", severity, report.text, report.vm or None)])
 
     def ended(self, vms: tuple[str, ...], error: VmferryError | None, *, wanted: bool) -> None:
         """Note why an action on these VMs failed; `wanted`: another action has ended it."""
@@ -251,6 +250,8 @@ class SessionEvents:
                     event = replace(event, is_detail=True)
                 elif event.node is not None:  # it is held somewhere: it was not lost by this
                     event = replace(event, severity=Severity.NEUTRAL, is_detail=_is_abort(event))
+            if event.kind == "migration-phase":  # The panel shows it.
+                event = replace(event, is_detail=True)
             if event.kind == "migration-started":
                 self._said.discard(vm)
                 self._aborted.discard(vm)

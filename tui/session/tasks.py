@@ -135,9 +135,11 @@ class TaskList:
         if checklist is not None and checklist.items:
             return (count_done(checklist.items), Tone.TEXT), (checklist.step, Tone.MUTED)
         progress = self._runner.steps.get(action)
-        if progress is not None and progress.text == action.what:
-            return ()  # The title says it.
-        return ((progress.line if progress is not None else "checking", Tone.TEXT),)
+        if progress is None:
+            return (("checking", Tone.TEXT),)
+        if progress.text == action.what or (progress.is_plumbing and not action.is_rescue):
+            return ()  # The title says enough.
+        return ((progress.line, Tone.TEXT),)
 
     def _describe_reboot(
         self, cluster: Cluster, state: RebootState | None, queue: QueueState | None
@@ -226,8 +228,8 @@ def _queue(queue: QueueState, vms: Sequence[Item], migrating: list[str]) -> Task
         facts.append((f"waiting for {some_of(migrating)}", Tone.TEXT))
     elif queue.eta_s:
         facts.append((f"about {duration_text(queue.eta_s)} left", Tone.TEXT))
-    if running and not migrating:
-        facts.append((f"{running[0].vm}: {running[0].text or 'checking'}", Tone.MUTED))
+    if running and running[0].text and not migrating:
+        facts.append((f"{running[0].vm}: {running[0].text}", Tone.MUTED))
     elif waiting and len(queue.items) == 1:  # Several have a checklist.
         facts.append((f"next: {waiting[0].vm}", Tone.MUTED))
     keys = () if queue.finished else (*_list_queue_keys(queue), ("z", "Stop"))

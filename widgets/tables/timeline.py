@@ -43,7 +43,7 @@ class Timeline(KeyedTable):
         self._recorded = dict(_keyed(recorded))
         self._steps = {str(first + index): steps for index, steps in group_moves(events).items()}
         seen = {key: headline(steps) for key, steps in self._steps.items()}
-        self._events = {**self._recorded, **seen}
+        self._events = self._recorded | dict(sorted(seen.items(), key=lambda each: each[1].at))
         self.show({key: _row(e, now) for key, e in self._events.items() if not e.is_detail})
 
     @property

@@ -61,4 +61,4 @@ def headline(steps: Sequence[Event]) -> Event:
         text += f"; the migration took {span_text(result.at - start.at)}"
     who = "vmferry" if result.kind == "report" else next((s.who for s in steps if s.who), None)
     text += f" (by {who})" if who else ""
-    return replace(result, at=steps[0].at, text=text, node=start.node, who=who, is_detail=False)
+    return replace(result, text=text, node=start.node, who=who, is_detail=False)

@@ -74,7 +74,7 @@ async def test_our_own_aborted_move_ends_without_a_second_alarm(
         await operator.until_sees(f"Aborted. web1 is still running on {home}.")
         assert [each.text for each in operator.controller.session_events.recent][-3:] == [
             "web1 is migrating alpha → bravo",
-            "vmferry will cancel the migration of web1",
+            "aborting the migration of web1",
             "Aborted. web1 is still running on alpha.",
         ]
         await operator.press("w")

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from backends.analysis.health.moves import headline
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model.cluster import Constraint, ConstraintKind
@@ -60,10 +61,12 @@ async def test_a_move_of_ours_is_told_by_its_act(session_events: SessionEvents) 
     session_events.reported(Progress(VM, Stage.MOVING, "tell Pacemaker to run web1 on charlie"))
     await pass_by(session_events, backend, 60)
     session_events.reported(Progress(VM, Stage.PROVING, f"{ARRIVED}: moved live"))
-    assert told(session_events) == []
+    session_events.reported(Progress(VM, Stage.RELEASING, "end its maintenance", is_command=True))
     session_events.reported(DONE)
     session_events.ended((VM,), None, wanted=False)
+    start, result = (each for each in session_events.recent if each.kind != "constraint")
     assert told(session_events) == [DONE.text]
+    assert start.at < headline([start, result]).at < backend.cluster.taken_at
 
 
 async def test_also_when_its_act_was_faster_than_the_state(session_events: SessionEvents) -> None:

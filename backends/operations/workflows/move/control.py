@@ -148,9 +148,8 @@ class QueueControl:
         now = self._state.item(progress.vm)
         migration = progress.migration or now.migration
         rate = (migration and migration.rate_bytes_per_s) or now.rate_bytes_per_s
-        self._update_item(
-            replace(now, text=progress.text, migration=migration, rate_bytes_per_s=rate)
-        )
+        text = "" if progress.is_plumbing else progress.text
+        self._update_item(replace(now, text=text, migration=migration, rate_bytes_per_s=rate))
 
     def _end_item(self, vm: str, state: ItemState, text: str) -> None:
         """Give the move of this VM its final state and text."""
