@@ -17,6 +17,7 @@ from typing import TextIO
 
 from simulation.checkers import REFUSED
 from simulation.drops import DROPS
+from simulation.known import list_known_complaints
 from simulation.operations import OPERATIONS
 from simulation.outages import OUTAGES
 from simulation.search import (
@@ -112,6 +113,9 @@ def _report(results: Iterable[Result], failures: TextIO) -> int:
         excuses.update(result.excuses)
         codes.append(result.code)
         combined += len(result.case.strikes) > 1
+        if result.complaints and result.complaints == list_known_complaints(str(result.case)):
+            print(f"a known limit: make test-simulation REPLAY='{result.case}'", flush=True)
+            continue
         for complaint in result.complaints:
             print(result.case, "#", *complaint.splitlines(), file=failures, flush=True)
             kind = (result.case.operation, complaint)

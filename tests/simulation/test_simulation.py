@@ -11,7 +11,7 @@ import pytest
 from backends.model.replace import replace
 from simulation.disturbances import DISTURBANCES, Blame
 from simulation.drops import DROPS
-from simulation.excuses import Limit
+from simulation.known import KNOWN_COMPLAINTS, list_known_complaints
 from simulation.operations import OPERATIONS
 from simulation.search import run, seeded, singles
 from simulation.trial import Case, Trial
@@ -204,36 +204,11 @@ def test_cases_from_longer_searches_raise_no_complaint(case: str) -> None:
     assert len(result.case.strikes) == len(wanted.strikes), f"it has run as {result.case}"
 
 
-UNNAMED_CONSTRAINT = "`check` does not tell of what is left: cli-prefer-web1"
-KNOWN_COMPLAINTS = {
-    # DRBD's answer comes 0.45 s before the switch-over, which is too late for the abort.
-    "78 failback replica-stale@9": {Limit.STALE_ARRIVAL: ["web1 ran on stale data"]},
-    # web1 is blocked when its move ends. The fencing of its node then restarts it on the target.
-    "187 migrate source-stops-services@4 source-silent@5": {Limit.PIN: [UNNAMED_CONSTRAINT]},
-    # The shutdown of alpha migrates web2 as soon as the stalled migration of web1 is aborted.
-    # libvirt dies at that instant, so both the migration and the stop of web2 fail.
-    "187 migrate source-stops-services@4 copy-stalls@5 source-silent@10": {
-        Limit.NODE_SHUTDOWN: [
-            "web2 was to be stopped",
-            "alpha was fenced",
-            "web1 was stopped",
-            "web1 was ended without a shutdown",
-            "web2 was stopped",
-            "web2 was ended without a shutdown",
-            "app1 was to be stopped",
-        ],
-        Limit.PIN: [UNNAMED_CONSTRAINT],
-    },
-}
-"""Cases that show a known limit, but for which no checker has an excuse."""
-
-
 @pytest.mark.parametrize("case", KNOWN_COMPLAINTS)
 def test_a_known_limit_raises_exactly_its_complaints(case: str) -> None:
     """Once a limit is fixed, move its case to those that raise no complaint."""
-    expected = [each for complaints in KNOWN_COMPLAINTS[case].values() for each in complaints]
     result = run(Case.parse(case))
-    assert result.complaints == expected, "\n".join(result.trace)
+    assert result.complaints == list_known_complaints(case), "\n".join(result.trace)
 
 
 def test_no_guest_is_stopped_if_the_target_of_a_copy_closes(monkeypatch) -> None:

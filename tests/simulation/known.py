@@ -1,0 +1,29 @@
+"""Cases that show a known limit, but for which no checker has an excuse."""
+
+from simulation.excuses import Limit
+
+UNNAMED_CONSTRAINT = "`check` does not tell of what is left: cli-prefer-web1"
+KNOWN_COMPLAINTS = {
+    # DRBD's answer comes 0.45 s before the switch-over, which is too late for the abort.
+    "78 failback replica-stale@9": {Limit.STALE_ARRIVAL: ["web1 ran on stale data"]},
+    # web1 is blocked when its move ends. The fencing of its node then restarts it on the target.
+    "187 migrate source-stops-services@4 source-silent@5": {Limit.PIN: [UNNAMED_CONSTRAINT]},
+    # The shutdown of alpha migrates web2 as soon as the stalled migration of web1 is aborted.
+    # libvirt dies at that instant, so both the migration and the stop of web2 fail.
+    "187 migrate source-stops-services@4 copy-stalls@5 source-silent@10": {
+        Limit.NODE_SHUTDOWN: [
+            "web2 was to be stopped",
+            "alpha was fenced",
+            "web1 was stopped",
+            "web1 was ended without a shutdown",
+            "web2 was stopped",
+            "web2 was ended without a shutdown",
+            "app1 was to be stopped",
+        ],
+        Limit.PIN: [UNNAMED_CONSTRAINT],
+    },
+}
+
+
+def list_known_complaints(case: str) -> list[str]:
+    return [each for some in KNOWN_COMPLAINTS.get(case, {}).values() for each in some]
