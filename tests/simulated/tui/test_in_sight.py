@@ -130,6 +130,7 @@ async def test_a_rolling_reboot_says_what_it_waits_for_and_is_no_crash_until_it_
         assert matches(operator, "· alpha +waiting") and matches(operator, "✔ bravo +has rebooted")
         events = operator.controller.session_events
         assert not operator.sees("✖") and not events.unread
-        assert any("reboot charlie" in event.text for event in events.log.events)
+        history = [event.text for event in events.log.events]
+        assert "rebooting charlie" in history and not any("vmferry will" in e for e in history)
         await operator.until_sees("‖ Rolling reboot", step_s=300)
         await operator.until_sees("✖ charlie is offline")
