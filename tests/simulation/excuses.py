@@ -62,6 +62,7 @@ class Limit(StrEnum):
     HARMFUL_START = "A dead guest stays down if its start would do harm"
     STALE_START = "A guest can restart on older data if its node fails"
     NODE_SHUTDOWN = "A node that shuts down during a move can be fenced"
+    LOST_QUORUM = "A loss of quorum stops guests"
     RACE = "An event just before a command is not seen"
     STALE_ARRIVAL = "A guest can arrive on a replica that has just become stale"
 

@@ -4,6 +4,14 @@ from simulation.excuses import Limit
 
 UNNAMED_CONSTRAINT = "`check` does not tell of what is left: cli-prefer-web1"
 KNOWN_COMPLAINTS = {
+    # Two of four nodes shut down. web1 is released and leaves alpha, which then takes the quorum.
+    "7283 refresh target-leaves@3 source-stops-services@8": {
+        Limit.LOST_QUORUM: ["web1 was to be stopped", "web1 was stopped"]
+    },
+    # The start on alpha would be safe, but the history that shows web1's last node is erased.
+    "7615 refresh guest-off@7 replica-stale@9": {
+        Limit.UNKNOWN_DISKS: ["what is left keeps web1 down"]
+    },
     # DRBD's answer comes 0.45 s before the switch-over, which is too late for the abort.
     "78 failback replica-stale@9": {Limit.STALE_ARRIVAL: ["web1 ran on stale data"]},
     # web1 is blocked when its move ends. The fencing of its node then restarts it on the target.

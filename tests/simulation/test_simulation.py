@@ -154,6 +154,7 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "5938 adopt hand-standby@2 source-silent@5 target-silent@15",
         "6903 refresh replica-lures@7 guest-off@11",
         "7067 fence-test hand-moves-it@1",
+        "7285 shutdown-cluster source-dies@6",
         "7278 refresh hand-standby@1 source-dies@4",
         "7386 rolling-reboot copy-stalls@10 hand-edits-other@16",
         "4857 rolling-reboot arrival-fails@6 hand-moves-it@21",

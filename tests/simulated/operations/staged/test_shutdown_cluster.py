@@ -155,7 +155,7 @@ async def test_guest_of_a_vm_without_a_known_name_is_not_one_without_a_resource(
 
 async def test_storage_stays_under_a_guest_that_has_survived_its_stop(backend, context):
     backend.answers["bravo", DOMAINS.name] = ProbeResult(0, "web2\n")
-    with pytest.raises(WorkflowFailed, match="web2 is still running on bravo"):
+    with pytest.raises(WorkflowFailed, match="web2 is running on bravo"):
         await shut_down(context)
     assert has_storage(backend)
 

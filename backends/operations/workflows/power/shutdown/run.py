@@ -242,7 +242,7 @@ def _is_unstoppable_vm(cluster: Cluster, name: str) -> bool:
 async def _require_no_guests(run: Run) -> Survey:
     """Survey the nodes, and raise `WorkflowFailed` unless it is certain that no guest runs."""
     survey = await survey_nodes(run.backend)
-    known = (f"{vm} is still running on {node}" for vm, node in survey.guests.items())
+    known = (f"{vm} is running on {node}" for vm, node in survey.guests.items())
     _require_none([*known, *survey.other_guests], "make sure that no guest is running there")
     _require_none([] if survey.nodes else ["no node is responding"], "check the network")
     _require_still_stopped(run.cluster)
