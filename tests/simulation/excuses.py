@@ -60,6 +60,7 @@ class Limit(StrEnum):
     FORGOTTEN_GUEST = "A guest without a resource can stay off after a power cut"
     ABANDONED_HOLD = "Leftover maintenance mode keeps a dead guest down"
     HARMFUL_START = "A dead guest stays down if its start would do harm"
+    LATE_RESTART = "A guest that dies during a migration is not always restarted at once"
     STALE_START = "A guest can restart on older data if its node fails"
     NODE_SHUTDOWN = "A node that shuts down during a move can be fenced"
     LOST_QUORUM = "A loss of quorum stops guests"

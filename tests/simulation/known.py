@@ -3,6 +3,7 @@
 from simulation.excuses import Limit
 
 UNNAMED_CONSTRAINT = "`check` does not tell of what is left: cli-prefer-web1"
+DB_KEPT_DOWN = "a hold kept db down for over 20 s, though it could start"
 KNOWN_COMPLAINTS = {
     # Two of four nodes shut down. web1 is released and leaves alpha, which then takes the quorum.
     "7283 refresh target-leaves@3 source-stops-services@8": {
@@ -30,6 +31,12 @@ KNOWN_COMPLAINTS = {
         ],
         Limit.PIN: [UNNAMED_CONSTRAINT],
     },
+    # db is held as a dependent of web1, so no monitor finds it dead until the stalled copy ends.
+    "7641 undo hand-adds-order@1 other-guest-off@5 copy-stalls@7": {
+        Limit.LATE_RESTART: [DB_KEPT_DOWN]
+    },
+    # The shutdown of alpha migrates db, which dies. The site's own `on-fail=block` keeps it down.
+    "7688 evacuate target-leaves@12 other-guest-off@19": {Limit.LATE_RESTART: [DB_KEPT_DOWN]},
 }
 
 
