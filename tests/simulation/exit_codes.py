@@ -88,7 +88,10 @@ def _find_scope(trial: Trial, process: Process) -> set[str]:
     scope = {VMFERRY, *vms, *nodes}
     has_companion = any(guest.colocated_with == trial.roles.vm for guest in state.guests.values())
     takes_companion = has_companion and any(trial.roles.vm in stage.moved for stage in stages)
-    if operation.deletes_orders or takes_companion:
+    pair = {trial.roles.vm, trial.roles.other}
+    is_apart = state.all_guests[trial.roles.other].apart_from == trial.roles.vm
+    displaces_other = is_apart and any(pair <= stage.moved for stage in stages)
+    if operation.deletes_orders or takes_companion or displaces_other:
         scope.add(ORDERS)
     return scope
 

@@ -12,7 +12,7 @@ VMFERRY = "vmferry"
 """Stands for the program and its commands, on which every goal depends."""
 ORDERS = "orders"
 """Stands for the orders of the VM. A new one is only in the way of an operation that would delete
-it, or that moves a colocated VM along, which a failed migration would then stop."""
+it, or that moves a colocated VM along or aside, which a failed migration would then stop."""
 EXPLAINS_FOR_S = 150.0
 """Enough for a libvirt to return, and for vmferry to give up. The time of copies does not count."""
 

@@ -195,6 +195,8 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "389 unstandby operator-hesitates@1",
         "0 release vmferry-moves-it@3",
         "0 refresh guest-off@1",
+        "7069 evacuate-standby hand-adds-order@1",
+        "7497 drop-several hand-adds-order@6 answer-lost@24",
     ][:: sized(1, quick=10)],
 )
 def test_cases_from_longer_searches_raise_no_complaint(case: str) -> None:

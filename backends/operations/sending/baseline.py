@@ -14,7 +14,7 @@ from backends.aio.threads import run_in_thread
 from backends.backend import Backend
 from backends.model.errors import Outdated
 from backends.model.plan import Command
-from backends.pacemaker.cib.patches import apply_patch
+from backends.pacemaker.cib.patches import apply_patch, find_changes
 from backends.pacemaker.cib.relevance import is_relevant_change
 from backends.pacemaker.xml import parse
 
@@ -81,6 +81,16 @@ async def require_only_patched(
     baseline.add(await backend.configuration())
     if not await baseline.advance(commands):
         raise Outdated("somebody else has changed the configuration in the meantime")
+
+
+def is_result_of(cib: bytes, before: bytes, patch: Command) -> bool:
+    """Return whether the configuration of `cib` is exactly that of `before` plus `patch`."""
+    expected, present = (
+        parse(each, "cibadmin").find("configuration") for each in (_patch_copy(before, patch), cib)
+    )
+    if expected is None or present is None:
+        return False
+    return not [*find_changes(expected, present, "/cib/configuration")]
 
 
 def _mentioned_text(command: Command) -> str:

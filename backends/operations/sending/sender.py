@@ -25,7 +25,7 @@ from backends.model.plan import Command
 from backends.model.record import Record
 from backends.operations.checks.safeguards import Safeguards
 from backends.operations.progress import Progress, ProgressCallback, Stage, sending
-from backends.operations.sending.baseline import Baseline, require_only_patched
+from backends.operations.sending.baseline import Baseline, is_result_of, require_only_patched
 from backends.operations.sending.heartbeat import SignOfLife
 from backends.operations.sending.waiter import (
     SHOWN_WITHIN_S,
@@ -193,7 +193,7 @@ class Sender(Waiter, frozen=True):
             await self.backend.refresh()
             if self.cluster.stale_pacemaker() is not None:
                 raise
-            if not await self._has_taken_effect(write):
+            if not await self._has_taken_effect(write, cib, patch):
                 raise Outdated(error.what) from error
         except NotPermitted as error:
             if not write.can_do_without_patch:
@@ -204,9 +204,11 @@ class Sender(Waiter, frozen=True):
             return False
         return True
 
-    async def _has_taken_effect(self, write: Write) -> bool:
+    async def _has_taken_effect(self, write: Write, before: bytes, patch: Command) -> bool:
         """Return whether the present CIB already contains the write's edits."""
         cib = await self.backend.configuration()
+        if await run_in_thread(is_result_of, cib, before, patch):
+            return True  # Made again, a permanent move would displace its own constraint.
         missing, _ = await run_in_thread(self._make_patch, write, cib, write.all_edits)
         return missing is None
 
