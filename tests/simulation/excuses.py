@@ -64,6 +64,7 @@ class Limit(StrEnum):
     STALE_START = "A guest can restart on older data if its node fails"
     NODE_SHUTDOWN = "A node that shuts down during a move can be fenced"
     LOST_QUORUM = "A loss of quorum stops guests"
+    FOREIGN_FAILURE = "A colleague's failed migration can count as your failure"
     RACE = "An event just before a command is not seen"
     STALE_ARRIVAL = "A guest can arrive on a replica that has just become stale"
 

@@ -37,6 +37,17 @@ KNOWN_COMPLAINTS = {
     },
     # The shutdown of alpha migrates db, which dies. The site's own `on-fail=block` keeps it down.
     "7688 evacuate target-leaves@12 other-guest-off@19": {Limit.LATE_RESTART: [DB_KEPT_DOWN]},
+    # The colleague's migration of db fails on bravo, which is also a target of the evacuation.
+    "7224 drop-evacuating hand-overtakes@4 arrival-fails@9": {
+        Limit.FOREIGN_FAILURE: [
+            "the board's `evacuate alpha` failed needlessly: Evacuate alpha VM by VM: not done: "
+            "alpha is in standby and empty: 2 VMs moved live; but db was restarted without your "
+            "confirmation (its migrate_from failed on bravo); migrate_from of db failed on bravo: "
+            "the monitor script did not succeed on bravo What to do `vmferry why db` explains what "
+            "happened 2 of 2 VMs moved live in 23 s, longest downtime 71 ms Current state web1 is "
+            "running on charlie web2 is running on bravo"
+        ]
+    },
 }
 
 
