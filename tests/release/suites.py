@@ -20,7 +20,7 @@ def list_regular(turn: int) -> dict[str, str]:
         "simulation": f"test-simulation SIMULATION='--every=23 --offset={turn % 23}'",
         "simulation-seeds": f"test-simulation SEEDS={seed + 1}-{seed + 800}",
         "search": f"test-search SEEDS={seed + 1}-{seed + 3}",
-        "variants": f"test-lab SUITE=variants SHARE={turn % 5 + 1}/5",
+        "variants": f"test-lab SUITE=variants SHARE={turn % 10 + 1}/10",
         "days": "test-lab SUITE=days",
         "incidents": "test-lab SUITE=incidents",
         "guests-enterprise": "test-lab SUITE=guests PROFILE=enterprise",

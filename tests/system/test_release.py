@@ -44,10 +44,10 @@ def test_the_manual_says_what_calls_for_each_entry_of_the_second_list():
     assert re.findall(r"^\| `(\S+)`", section, re.M) == list(list_occasional(0))
 
 
-def test_five_releases_run_each_variant_once(tmp_path):
+def test_ten_releases_run_each_variant_once(tmp_path):
     (tmp_path / "test_many.py").write_text("".join(f"def test_{n}(): pass\n" for n in range(40)))
     ran = []
-    for turn in range(7, 12):
+    for turn in range(7, 17):
         share = list_regular(turn)["variants"].partition("SHARE=")[2]
         command = [sys.executable, "-m", "pytest", "-p", "release.plugin", "-v", f"--share={share}"]
         output = subprocess.check_output(command, cwd=tmp_path, env=ENVIRONMENT, text=True)
