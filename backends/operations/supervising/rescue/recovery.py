@@ -15,8 +15,8 @@ from backends.analysis.op_history import failed_migration, runs_on_after_failure
 from backends.analysis.stops import stopped_guests
 from backends.journal.intents import SupervisionIntent
 from backends.journal.store import Journal
-from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind, Operation, VMState
-from backends.model.commands import constraint_commands, edit_marks, node_commands
+from backends.model.cluster import VM, Cluster, Operation, VMState
+from backends.model.commands import constraint_commands, node_commands
 from backends.model.errors import MigrationAborted, Refused, VmferryError, WorkflowFailed
 from backends.model.failures import cite
 from backends.model.plan import Action, ActionKind, Command
@@ -28,7 +28,7 @@ from backends.operations.supervising.rescue.absence import has_died
 from backends.operations.supervising.rescue.constraints import (
     describe_removed,
     list_site_constraints,
-    suspend_preference,
+    pin_until_cleared,
 )
 from backends.operations.supervising.rescue.location import FENCED_WITHIN_S
 from backends.operations.supervising.rescue.mode import RescueMode
@@ -160,7 +160,8 @@ async def _choose_anchor(run: Run, vm: VM, failed: Operation) -> Command | None:
     retractions = list(_list_retractions(run, vm.id, source))
     if not planned:
         return next(iter(retractions), None)
-    for anchor in (*retractions, _make_pin(cluster, vm, source)):
+    pin = pin_until_cleared(vm.id, source, find_preference(cluster, vm))
+    for anchor in (*retractions, pin):
         actions = await backend.simulate((*recovery, anchor))
         if not any(map(leaves, actions)) and not stopped_guests(cluster, actions):
             return anchor
@@ -169,14 +170,6 @@ async def _choose_anchor(run: Run, vm: VM, failed: Operation) -> Command | None:
     raise Refused(
         f"its guest keeps running on {source}, but Pacemaker would immediately {planned[0]}"
     )
-
-
-def _make_pin(cluster: Cluster, vm: VM, node: str) -> Command:
-    """Return the edit that makes the VM prefer its node, without losing its own preference."""
-    if (own := find_preference(cluster, vm)) is not None:
-        return suspend_preference(vm.id, node, own)
-    pin = Constraint(f"cli-prefer-{vm.id}", vm.id, node, ConstraintKind.PREFER)
-    return edit_marks.permanent(constraint_commands.add_constraint(pin))
 
 
 def _list_retractions(run: Run, vm: str, source: str) -> Iterator[Command]:

@@ -213,8 +213,9 @@ async def test_recovery_suspends_a_home_instead_of_removing_it(backend, run, hom
     assert not backend.sent[2].edit.lasts
 
 
-async def test_pin_of_a_recovery_only_displaces_a_preference_for_another_node(backend, run):
-    backend.cluster = with_vm(FAILED, constraints=(replace(PREFER, node="charlie"),))
+@pytest.mark.parametrize("own", [(), (replace(PREFER, node="charlie"),)], ids=["none", "a home"])
+async def test_pin_of_a_recovery_is_recorded_whatever_preference_the_vm_has(backend, run, own):
+    backend.cluster = with_vm(FAILED, constraints=own)
     backend.predict = lambda new: [] if is_pinned([*backend.sent, *new]) else [MIGRATE]
     await recovery.recover(run, web1(backend), FAILED_COPY)
     assert is_pinned(backend.sent[:1]) and not backend.sent[0].edit.lasts
