@@ -59,8 +59,10 @@ def _is_reached(command: Command, name: str, before: Observation, after: Observa
             return bool(place) and (not is_vm or boot_id != before.boot_ids.get(name))
         case "ban":
             return any(each.is_ban for each in named) != command.has("--lift")
+        case "prefer" if command.has("--lift"):
+            return all(each.is_ban for each in named)
         case "prefer":
-            return any(not each.is_ban for each in named) != command.has("--lift")
+            return any(not each.is_ban for each in named) and place in ((), (command.node,))
         case "clear":
             return name not in configuration.recorded
         case "abort" | "refresh":

@@ -24,6 +24,7 @@ from search.defaults import find_longest_silence_s, prepare_nodes
 from search.desk import OPERATOR, Desk
 from search.forecasts import find_false_warnings, list_endangered, list_open_actions
 from search.goals import find_broken_plan, find_unmet
+from search.limits import has_arrived_before_mount
 from search.oracle import Observation, find_faults, observe, read_log, read_roles
 from search.reports import find_untrue_check, find_untrue_findings
 from search.spelling import read_spelling
@@ -344,6 +345,8 @@ class _Trial:
         is_disturbed = call.failed_copy if step.startswith(FAILING) else step.startswith(MISHAPS)
         if is_disturbed and call.code != REFUSED and not (call.failed_copy and call.code == 0):
             return  # Neither refused before the mishap, nor a success in spite of a failed copy.
+        if has_arrived_before_mount(call, self.result.script.traits, before.configuration):
+            return
         if len(calls) == 1 and not before.misplaced:
             yield from (f"plan: {each}" for each in find_broken_plan(call, before, after))
         if call.code and (way := find_bare_way(lab, command, after)):

@@ -13,6 +13,7 @@ from search.calls import Call, Command
 from search.defaults import find_longest_silence_s
 from search.forecasts import find_false_warnings, list_copies, list_open_actions
 from search.goals import find_broken_plan, find_unmet
+from search.limits import has_arrived_before_mount
 from search.oracle import Observation, find_faults
 from search.reports import find_untrue_check, find_untrue_findings
 from search.settings import read_configuration
@@ -108,6 +109,7 @@ def test_the_ban_of_a_move_may_stay_only_with_its_record():
         ("move web1 bravo", state("bravo"), state("alpha")),
         ("stop web1", state(None), state("alpha")),
         ("restart web1", replace(state(), boot_ids={"web1": "b"}), state()),
+        ("prefer web1 alpha", state("alpha"), state("bravo")),
         ("prefer web1 alpha --lift", state("alpha", BAN), state()),
         ("clear web1", state(), state(**RECORD)),
         ("undo", state(), state("alpha", BAN)),
@@ -117,6 +119,19 @@ def test_the_ban_of_a_move_may_stay_only_with_its_record():
 def test_a_goal_holds_or_is_missed(command, reached, missed):
     assert not any(find_unmet(Command(command), state(), reached))
     assert any(find_unmet(Command(command), state(), missed))
+
+
+def test_only_a_vm_that_is_ordered_through_its_group_may_arrive_before_a_slow_mount():
+    def is_known(command="unstandby bravo", traits=("slow mount 6",), ordered=("shop",)):
+        orders = "".join(f'<rsc_order id="{each}" first="fs" then="{each}"/>' for each in ordered)
+        configuration = replace(state("alpha", orders).configuration, groups={"web1": "shop"})
+        failed = call(command, 1, stderr="vmferry: the migration of web1 to bravo failed")
+        return has_arrived_before_mount(failed, traits, configuration)
+
+    assert is_known()
+    assert not is_known(command="failback bravo")
+    assert not is_known(traits=())
+    assert not is_known(ordered=("shop", "web1"))
 
 
 def test_a_confirmed_plan_has_to_be_carried_out():

@@ -1,0 +1,22 @@
+"""The known limit of docs/safety.md that a drawn cluster can run into without any mishap."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from search.calls import FAILED, Call
+from search.defaults import SLOW
+from search.settings import Configuration
+
+
+def has_arrived_before_mount(call: Call, traits: Sequence[str], before: Configuration) -> bool:
+    """Return whether `unstandby` failed because an order for a group does not delay a migration."""
+    is_slow = any(trait.startswith(f"{SLOW} mount ") for trait in traits)
+    if not is_slow or call.command.verb != "unstandby" or call.code != FAILED:
+        return False
+    ordered = {each.resources[1] for each in before.constraints if " then=" in each.content}
+    return any(
+        f"the migration of {vm} to {call.command.node} failed" in call.last_words
+        for vm, group in before.groups.items()
+        if group in ordered and vm not in ordered
+    )
