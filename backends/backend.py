@@ -36,6 +36,7 @@ from backends.model.cluster import (
     HypervisorState,
     Node,
     NodeKind,
+    VMState,
 )
 from backends.model.commands.constraint_commands import moves
 from backends.model.errors import Refused, Unknown, VmferryError, WorkflowFailed
@@ -444,13 +445,10 @@ class Backend(ABC):
         anyway: Sequence[Action],
     ) -> dict[str, Verdict]:
         """`anyway`: what the cluster would do without the move. It is asked for later than the
-        predictions, so it lacks a migration that has ended in between."""
-        now = self.cluster
-        places = {vm.id: vm.node for vm in now.vms} | {m.vm: m.target for m in now.migrations}
+        predictions, so it lacks an action that has ended in between."""
         verdicts = {}
         for name, prediction in predictions.items():
-            migrations = (each for each in prediction.moved if each.kind is ActionKind.MIGRATE)
-            begun = (each for each in migrations if places.get(each.resource) == each.target)
+            begun = (each for each in prediction.moved if _has_begun(each, self.cluster))
             caused = prediction.without((*anyway, *begun), vms)
             verdicts[name] = assess_move(cluster, tuple(vms), name, caused)
         return verdicts
@@ -561,6 +559,18 @@ def _concern_others(vms: Sequence[str], predictions: Mapping[str, Prediction]) -
         for prediction in predictions.values()
         for action in (*prediction.moved, *(prediction.cleared or ()))
     )
+
+
+def _has_begun(action: Action, cluster: Cluster) -> bool:
+    """Return whether this migration, start or stop of a VM is under way or over."""
+    if (vm := cluster.vm(action.resource)) is None:
+        return False
+    if action.kind is ActionKind.STOP:
+        return vm.state in (VMState.STOPPING, VMState.STOPPED)
+    if action.kind is ActionKind.START:
+        return vm.state in (VMState.STARTING, VMState.RUNNING) and vm.node == action.target
+    place = next((each.target for each in cluster.migrations if each.vm == vm.id), vm.node)
+    return action.kind is ActionKind.MIGRATE and place == action.target
 
 
 def _with_reason(node: Node, reason: str) -> Node:

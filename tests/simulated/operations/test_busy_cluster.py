@@ -10,6 +10,8 @@ from backends.clusters.simulated import SimulatedBackend, snapshot
 from backends.model.cluster import LIBVIRT_HUNG_AFTER_S, HypervisorState, LibvirtStatus
 from backends.model.commands import resource_commands
 from backends.model.errors import Refused
+from backends.model.plan import VerdictKind
+from backends.model.replace import replace
 from backends.operations.progress import Stage
 from backends.operations.supervising.supervisor import start_operation
 from backends.operations.workflows.evacuation.plan import EvacuationWay
@@ -178,3 +180,31 @@ async def test_stop_is_refused_once_a_slow_libvirt_counts_as_hung(backend, journ
     async with start_operation(backend, journal, lambda _: None) as run:
         with pytest.raises(Refused, match=r"libvirt is hung .* would be fenced"):
             await run.allowing([*boots(backend)]).change(stop, Stage.CHANGING)
+
+
+@pytest.mark.parametrize("role", ["Stopped", "Started"])
+async def test_a_colleagues_stop_or_start_that_ends_during_a_plan_is_no_side_effect(
+    backend, monkeypatch, role
+):
+    other = next(vm.id for vm in backend.cluster.vms if vm.id != "web1")
+    set_role = ("crm_resource", "--resource", other, "--meta", "--set-parameter", "target-role")
+    predict = backend.predict
+
+    async def carry_out_role(role):
+        typed(backend, *set_role, "--parameter-value", role)
+        backend.world.advance(120)
+        await backend.refresh()
+
+    async def predict_slowly(vms, nodes):
+        due = backend.world.simulate([(*set_role, "--parameter-value", role)])
+        assert [action.resource for action in due] == [other]
+        predictions = await predict(vms, nodes)
+        await carry_out_role(role)
+        return {
+            node: replace(each, moved=(*each.moved, *due)) for node, each in predictions.items()
+        }
+
+    await carry_out_role("Started" if role == "Stopped" else "Stopped")
+    monkeypatch.setattr(backend, "predict", predict_slowly)
+    plan = await backend.plan(("web1",), other_node(backend))
+    assert plan.verdict.kind is VerdictKind.LIVE
