@@ -1,8 +1,8 @@
-"""The known limit of docs/safety.md that a drawn cluster can run into without any mishap."""
+"""The known limits of docs/safety.md that a drawn cluster can run into. They harm no guest."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from search.calls import FAILED, Call
 from search.defaults import SLOW
@@ -20,3 +20,15 @@ def has_arrived_before_mount(call: Call, traits: Sequence[str], before: Configur
         for vm, group in before.groups.items()
         if group in ordered and vm not in ordered
     )
+
+
+def list_announced_pins(call: Call, places: Mapping[str, Sequence[str]]) -> list[str]:
+    """Return the constraints with which a recovery has said that it keeps a VM where it runs."""
+    if call.code != FAILED:
+        return []
+    pins = []
+    for vm, nodes in places.items():
+        note = f"to keep {vm} on {nodes[0]}, vmferry had to set the constraint cli-prefer-{vm} "
+        if note in call.stdout:
+            pins.append(f"cli-prefer-{vm} (node={nodes[0]} ")
+    return pins

@@ -24,7 +24,7 @@ from search.defaults import find_longest_silence_s, prepare_nodes
 from search.desk import OPERATOR, Desk
 from search.forecasts import find_false_warnings, list_endangered, list_open_actions
 from search.goals import find_broken_plan, find_unmet
-from search.limits import has_arrived_before_mount
+from search.limits import has_arrived_before_mount, list_announced_pins
 from search.oracle import Observation, find_faults, observe, read_log, read_roles
 from search.reports import find_untrue_check, find_untrue_findings
 from search.spelling import read_spelling
@@ -323,7 +323,10 @@ class _Trial:
             list(find_faults(before, after, command.text, consent, unfinished=unfinished))
             for command in commands
         ]
-        yield from (fault for fault in verdicts[0] if fault in verdicts[-1])
+        pins = [pin for call in calls for pin in list_announced_pins(call, after.processes)]
+        for fault in verdicts[0]:
+            if fault in verdicts[-1] and not any(f"left behind {pin}" in fault for pin in pins):
+                yield fault
         for call in calls:
             is_usual = call.code in (0, FAILED, REFUSED) or step.startswith(MISHAPS)
             if not is_usual or "bug in vmferry" in call.stderr:

@@ -13,7 +13,7 @@ from search.calls import Call, Command
 from search.defaults import find_longest_silence_s
 from search.forecasts import find_false_warnings, list_copies, list_open_actions
 from search.goals import find_broken_plan, find_unmet
-from search.limits import has_arrived_before_mount
+from search.limits import has_arrived_before_mount, list_announced_pins
 from search.oracle import Observation, find_faults
 from search.reports import find_untrue_check, find_untrue_findings
 from search.settings import read_configuration
@@ -132,6 +132,16 @@ def test_only_a_vm_that_is_ordered_through_its_group_may_arrive_before_a_slow_mo
     assert not is_known(command="failback bravo")
     assert not is_known(traits=())
     assert not is_known(ordered=("shop", "web1"))
+
+
+def test_a_pin_may_stay_only_after_a_failure_and_only_as_it_was_announced():
+    text = "to keep web1 on alpha, vmferry had to set the constraint cli-prefer-web1 until you…"
+    failed, done = (call("unstandby bravo", code, {"text": text}) for code in (1, 0))
+    [pin] = list_announced_pins(failed, {"web1": ("alpha",), "web2": ("alpha",)})
+    [fault] = find_faults(state("alpha", BAN), state(), "unstandby bravo", ())
+    assert f"left behind {pin}" in fault
+    assert not list_announced_pins(failed, {"web1": ("bravo",)})
+    assert not list_announced_pins(done, {"web1": ("alpha",)})
 
 
 def test_a_confirmed_plan_has_to_be_carried_out():

@@ -121,15 +121,14 @@ def _list_suspension(intent: RescueIntent, cluster: Cluster) -> list[Command]:
     for owner in (vm, as_group(vm)):
         home = _find_home(cluster, intent, owner)
         if home is not None and attracts(cluster, home):
-            return [pin_until_cleared(vm.id, node, home)]
+            return [suspend_preference(vm.id, node, home)]
     return []
 
 
-def pin_until_cleared(vm: str, node: str, preference: Constraint | None) -> Command:
-    """Return the pin that keeps a VM on its node. `vmferry clear` removes it, and puts the
-    preference that it has suspended in force again."""
-    effect = f"suspend {preference.id}" if preference else f"set cli-prefer-{vm}"
-    purpose = f"{effect} until `vmferry clear {shlex.quote(vm)}`"
+def suspend_preference(vm: str, node: str, preference: Constraint) -> Command:
+    """Return the pin that keeps a VM on its node. `vmferry clear` puts the preference in force
+    again."""
+    purpose = f"suspend {preference.id} until `vmferry clear {shlex.quote(vm)}`"
     return replace(constraint_commands.pin({vm: node}), purpose=purpose)
 
 

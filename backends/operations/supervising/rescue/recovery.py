@@ -7,6 +7,7 @@ is.
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator
 from functools import partial
 
@@ -15,8 +16,8 @@ from backends.analysis.op_history import failed_migration, runs_on_after_failure
 from backends.analysis.stops import stopped_guests
 from backends.journal.intents import SupervisionIntent
 from backends.journal.store import Journal
-from backends.model.cluster import VM, Cluster, Operation, VMState
-from backends.model.commands import constraint_commands, node_commands
+from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind, Operation, VMState
+from backends.model.commands import constraint_commands, edit_marks, node_commands
 from backends.model.errors import MigrationAborted, Refused, VmferryError, WorkflowFailed
 from backends.model.failures import cite
 from backends.model.plan import Action, ActionKind, Command
@@ -28,7 +29,7 @@ from backends.operations.supervising.rescue.absence import has_died
 from backends.operations.supervising.rescue.constraints import (
     describe_removed,
     list_site_constraints,
-    pin_until_cleared,
+    suspend_preference,
 )
 from backends.operations.supervising.rescue.location import FENCED_WITHIN_S
 from backends.operations.supervising.rescue.mode import RescueMode
@@ -160,8 +161,7 @@ async def _choose_anchor(run: Run, vm: VM, failed: Operation) -> Command | None:
     retractions = list(_list_retractions(run, vm.id, source))
     if not planned:
         return next(iter(retractions), None)
-    pin = pin_until_cleared(vm.id, source, find_preference(cluster, vm))
-    for anchor in (*retractions, pin):
+    for anchor in (*retractions, _make_pin(cluster, vm, source)):
         actions = await backend.simulate((*recovery, anchor))
         if not any(map(leaves, actions)) and not stopped_guests(cluster, actions):
             return anchor
@@ -170,6 +170,15 @@ async def _choose_anchor(run: Run, vm: VM, failed: Operation) -> Command | None:
     raise Refused(
         f"its guest keeps running on {source}, but Pacemaker would immediately {planned[0]}"
     )
+
+
+def _make_pin(cluster: Cluster, vm: VM, node: str) -> Command:
+    """Return the edit that makes the VM prefer its node, without losing its own preference."""
+    if (own := find_preference(cluster, vm)) is not None:
+        return suspend_preference(vm.id, node, own)
+    pin = Constraint(f"cli-prefer-{vm.id}", vm.id, node, ConstraintKind.PREFER)
+    purpose = f"set the constraint {pin.id} until `vmferry clear {shlex.quote(vm.id)}`"
+    return edit_marks.permanent(replace(constraint_commands.add_constraint(pin), purpose=purpose))
 
 
 def _list_retractions(run: Run, vm: str, source: str) -> Iterator[Command]:

@@ -213,12 +213,18 @@ async def test_recovery_suspends_a_home_instead_of_removing_it(backend, run, hom
     assert not backend.sent[2].edit.lasts
 
 
-@pytest.mark.parametrize("own", [(), (replace(PREFER, node="charlie"),)], ids=["none", "a home"])
-async def test_pin_of_a_recovery_is_recorded_whatever_preference_the_vm_has(backend, run, own):
-    backend.cluster = with_vm(FAILED, constraints=own)
+async def test_pin_of_a_recovery_only_displaces_a_preference_for_another_node(backend, run):
+    backend.cluster = with_vm(FAILED, constraints=(replace(PREFER, node="charlie"),))
     backend.predict = lambda new: [] if is_pinned([*backend.sent, *new]) else [MIGRATE]
     await recovery.recover(run, web1(backend), FAILED_COPY)
     assert is_pinned(backend.sent[:1]) and not backend.sent[0].edit.lasts
+
+
+async def test_recovery_says_how_to_remove_the_constraint_that_it_leaves(backend, run):
+    backend.cluster = FAILED
+    backend.predict = lambda new: [] if is_pinned([*backend.sent, *new]) else [MIGRATE]
+    await recovery.recover(run, web1(backend), FAILED_COPY)
+    assert "cli-prefer-web1 until `vmferry clear web1`" in backend.sent[0].purpose
 
 
 async def test_guard_keeps_the_home_of_the_group(backend, run):
