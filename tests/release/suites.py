@@ -26,7 +26,7 @@ def list_regular(turn: int) -> dict[str, str]:
         "guests-enterprise": "test-lab SUITE=guests PROFILE=enterprise",
         "comparison-sid": "test-lab SUITE=comparison RELEASE=sid",
         "scheduler": f"test-lab SUITE=scheduler SHARE={turn % 8 + 1}/8",
-        "usual-sid": "test-lab SUITE=usual RELEASE=sid",
+        "usual-sid": f"test-lab SUITE=usual RELEASE=sid SHARE={turn % 3 + 1}/3",
         "pythons": "test-lab SUITE=pythons",
         "dist": "test-lab SUITE=dist",
     }
