@@ -40,6 +40,15 @@ def looks_like_time(word: str) -> bool:
     return " " in words or begins is not None
 
 
+def is_valid_time(text: str, now: float) -> bool:
+    """Whether the text can be parsed as a time, in the past or not."""
+    try:
+        _meanings(text, now, None)
+    except BadConfiguration:
+        return False
+    return True
+
+
 def parse_time(text: str, now: float, zone: tzinfo | None = None) -> float:
     """A time of the past, in epoch seconds. Without a date or a year, it is its last occurrence.
 

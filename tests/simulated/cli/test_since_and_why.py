@@ -46,6 +46,11 @@ def test_since_tells_the_night_worst_first(
     assert any("(by ann with crm_standby on alpha)" in line for line in lines)
 
 
+def test_a_time_with_a_named_zone_is_not_taken_for_a_file(vmferry):
+    assert vmferry("demo", "since", "yesterday 02:00 Europe/Berlin").code == 0
+    assert "takes no HOST" in vmferry("demo", "since", "2026-11-28 night/report").err
+
+
 def test_since_as_json_has_everything_in_order(
     vmferry: Callable[..., Ended], night: ClusterHistory
 ) -> None:

@@ -24,7 +24,7 @@ from tui.cli.options import TimedCommand
 from tui.cli.output import Tone, emit, say
 from tui.cli.report_names import names_file
 from tui.cli.session import Session
-from tui.cli.times import looks_like_time, parse_time
+from tui.cli.times import is_valid_time, looks_like_time, parse_time
 
 DIGEST_LINES = 10
 DEFAULT = "-12h"
@@ -56,7 +56,9 @@ def since(session: Session, time_: str, as_json: bool, whole: bool) -> int:
 
     The exit code is 3 if no event was found and the history on the DC could not be reached.
     """
-    if names_file(time_) or not looks_like_time(time_):
+    # The name of a time zone has a slash too.
+    is_file = names_file(time_) and not is_valid_time(time_, current_time())
+    if is_file or not looks_like_time(time_):
         hosts = (time_, *session.options.hosts)
         session, time_ = replace(session, options=replace(session.options, hosts=hosts)), DEFAULT
     record = session.connect_past(session.prepare())
