@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from backends.history.inputs import fencings
 from cluster.live.test_command_line import vmferry
 from lab.program import ON_NODE, install_program
 from support.incidents.reports import COLLECTORS, FOLDER, cause_in, collect, mend_crmsh
@@ -31,6 +32,14 @@ def migration(scene: Scene) -> None:
     refusing = ("INPUT", "-p", "tcp", "--dport", LIBVIRT_PORT, "-j", "REJECT")
     with scene.rule("bravo", *refusing, "--reject-with", "tcp-reset"), scene.rebooting("web1"):
         scene.move("web1", "bravo", by="bravo")
+
+
+def within_a_second(value):
+    if isinstance(value, dict):
+        return {key: within_a_second(each) for key, each in value.items()}
+    if isinstance(value, list):
+        return [within_a_second(each) for each in value]
+    return pytest.approx(value, abs=1) if isinstance(value, float) else value
 
 
 def monitor(scene: Scene) -> None:
@@ -76,6 +85,8 @@ def test_each_report_gives_the_live_cause(
     written = vmferry(scene.lab, "report", "--archive", str(own), state=scene.state)
     assert written.returncode == 0, written.stderr
     answer = why(own)
-    assert {key: answer[key] for key in live} == live
+    # Pacemaker 2.1.2 dates a fencing by whole seconds of uptime, and its report by the log.
+    is_rounded = fencings.has_uptimes(node.run(*fencings.HISTORY).encode())
+    assert {key: answer[key] for key in live} == (within_a_second(live) if is_rounded else live)
     for collector in COLLECTORS:
         assert cause_in(why(collect(node, collector, since))) == cause_in(live), collector
