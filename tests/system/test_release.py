@@ -45,14 +45,16 @@ def test_the_manual_says_what_calls_for_each_entry_of_the_second_list():
 
 
 def test_ten_releases_run_each_variant_once(tmp_path):
-    (tmp_path / "test_many.py").write_text("".join(f"def test_{n}(): pass\n" for n in range(40)))
+    # Names decide the shares, so a few dozen tests may leave one empty, and pytest fails then.
+    numbers = list(range(200))
+    (tmp_path / "test_many.py").write_text("".join(f"def test_{n}(): pass\n" for n in numbers))
     ran = []
     for turn in range(7, 17):
         share = list_regular(turn)["variants"].partition("SHARE=")[2]
         command = [sys.executable, "-m", "pytest", "-p", "release.plugin", "-v", f"--share={share}"]
         output = subprocess.check_output(command, cwd=tmp_path, env=ENVIRONMENT, text=True)
         ran += re.findall(r"test_(\d+) PASSED", output)
-    assert sorted(map(int, ran)) == list(range(40))
+    assert sorted(map(int, ran)) == numbers
 
 
 def test_github_tests_the_oldest_and_the_newest_python():
