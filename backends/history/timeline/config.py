@@ -47,6 +47,20 @@ def configuration_changes(
     yield from _Configurations(before, after, author, old, new, Secrets(old, new)).changes()
 
 
+class _Setting(Struct, frozen=True):
+    """`owner`: the resource. `kind` is empty for an attribute of an `op` element."""
+
+    owner: str
+    kind: str
+    name: str
+    operation: str | None = None
+
+    @property
+    def label(self) -> str:
+        name = f"{self.kind} {self.name}" if self.kind else self.name
+        return f"{name} of {self.operation}" if self.operation else name
+
+
 class _Configurations(Struct, frozen=True):
     """`old` and `new`: the configurations of the two inputs."""
 
@@ -96,10 +110,8 @@ class _Configurations(Struct, frozen=True):
                 yield self.change(text, self._option(name))
 
     def _became(self, name: str, *values: str | None) -> str:
-        """Like `_set`, without secrets. An operation's setting is named `NAME of OPERATION`."""
-        return _set(
-            *(each and self.secrets.mask_value(name.split(" of ")[0], each) for each in values)
-        )
+        """Like `_set`, without secrets."""
+        return _set(*(each and self.secrets.mask_value(name, each) for each in values))
 
     def _option(self, name: str) -> Part:
         """Where a cluster option is set."""
@@ -268,16 +280,15 @@ class _Configurations(Struct, frozen=True):
         lasting = self._list_lasting(old, new)
         changed_for_good: set[str] = set()
         differences = _different(_settings(old), _settings(new))
-        for key, was, now in sorted(differences, key=lambda each: each[0] not in lasting):
-            owner, kind, name = key
-            if not self._is_told_otherwise(kind, name, of_vm=owner in around):
-                if key in lasting:
+        for setting, was, now in sorted(differences, key=lambda each: each[0] not in lasting):
+            owner = setting.owner
+            if not self._is_told_otherwise(setting, of_vm=owner in around):
+                if setting in lasting:
                     changed_for_good.add(owner)
-                what = name if kind == "option" and " of " in name else f"{kind} {name}"
                 phrases.setdefault(owner, []).append(
-                    f"its {what} was {self._became(name, was, now)}"
+                    f"its {setting.label} was {self._became(setting.name, was, now)}"
                 )
-                if name.endswith((" of migrate_to", " of migrate_from")):
+                if setting.operation in ("migrate_to", "migrate_from"):
                     tuned.add(owner)
         for owner, said in phrases.items():
             vm = owner if owner in vms else None
@@ -285,19 +296,19 @@ class _Configurations(Struct, frozen=True):
             change = self.change(text, part, vm=vm, is_temporary=owner not in changed_for_good)
             yield replace(change, entry=replace(change.entry, is_of_migration=owner in tuned))
 
-    def _list_lasting(self, old: etree._Element, new: etree._Element) -> set[tuple[str, str, str]]:
+    def _list_lasting(self, old: etree._Element, new: etree._Element) -> set[_Setting]:
         """Return the settings that differ even without what vmferry has set temporarily."""
         if self.before.cib.records or self.after.cib.records:
             old, new = without_temporary_settings(old), without_temporary_settings(new)
         return {key for key, _, _ in _different(_settings(old), _settings(new))}
 
-    def _is_told_otherwise(self, kind: str, name: str, *, of_vm: bool) -> bool:
+    def _is_told_otherwise(self, setting: _Setting, *, of_vm: bool) -> bool:
         """`of_vm`: whether it is a setting of a VM or of what contains one. Some of these have
         entries of their own."""
-        if kind == UTILIZATION:  # if the cluster ignores it, it changes nothing
+        if setting.kind == UTILIZATION:  # if the cluster ignores it, it changes nothing
             return of_vm or not self.after.cib.obstacles.capacity
-        own = name in ("target-role", "maintenance")
-        return of_vm and own and kind == _KINDS["meta_attributes"]
+        own = setting.name in ("target-role", "maintenance") and not setting.operation
+        return of_vm and own and setting.kind == _KINDS["meta_attributes"]
 
 
 def _is_held(recorded: TransitionInput, vm: VMResource) -> bool:
@@ -319,25 +330,25 @@ def _values(parent: etree._Element | None) -> dict[str, str]:
     return {pair.get("name") or "": pair.get("value") or "" for pair in pairs}
 
 
-def _settings(top: etree._Element) -> dict[tuple[str, str, str], str]:
-    """All settings of a resource and of those inside it: by resource, kind and name."""
-    found: dict[tuple[str, str, str], str] = {}
+def _settings(top: etree._Element) -> dict[_Setting, str]:
+    """Return all settings of a resource and of those inside it, with their values."""
+    found: dict[_Setting, str] = {}
     for pair in top.iter("nvpair"):
         owner = next(pair.iterancestors(*_OWNERS), top)
         kind = next((_KINDS[e.tag] for e in pair.iterancestors(*_KINDS)), "setting")
         name = pair.get("name") or ""
         if name.startswith(records.PREFIX) and owner.tag != "op":
             continue  # what a record describes is told by itself
+        operation = None
         if owner.tag == "op":
-            name = f"{name} of {owner.get('name')}"
+            operation = owner.get("name")
             owner = next(owner.iterancestors(*_OWNERS[:-1]), top)
-        found[owner.get("id", ""), kind, name] = pair.get("value") or ""
+        found[_Setting(owner.get("id", ""), kind, name, operation)] = pair.get("value") or ""
     for op in top.iter("op"):
         owner = next(op.iterancestors(*_OWNERS[:-1]), top)
         for key, value in map(_texts, op.attrib.items()):
             if key not in ("id", "name"):
-                name = f"{key} of {op.get('name')}"
-                found[owner.get("id", ""), "option", name] = value
+                found[_Setting(owner.get("id", ""), "", key, op.get("name"))] = value
     return found
 
 
