@@ -124,6 +124,27 @@ def test_a_vm_that_returns_after_a_standby_is_guarded(operator, aftermath, lab):
 
 
 @pytest.mark.variant
+def test_clear_removes_the_constraint_that_a_recovery_leaves(operator, aftermath, lab):
+    lab.run("alpha", "crm_standby", "--node", "charlie", "--update", "on")
+    with hurried(lab):
+        lab.wait(lambda: lab.where("app1") in ("alpha", "bravo"), PATIENCE_S, "the move of app1")
+    home = '<rsc_location id="home" rsc="web2" node="charlie" score="5000"/>'
+    modify(lab, f"<constraints>{home}</constraints>")
+    aftermath.begin()
+    with operator.running("unstandby", "charlie", "--yes") as unstandby, held(lab, "web2"):
+        unstandby.until(lambda: is_copying(lab, "web2"), "the copy")
+        fail_copy(lab, "web2")
+        ended = unstandby.end().expect(FAILED)
+    assert lab.where("web2") == "alpha"
+    assert "cli-prefer-web2 until `vmferry clear web2`" in ended.said
+    with hurried(lab):
+        operator.run("clear", "web2", "--yes").expect(DONE)
+    assert lab.where("web2") == "charlie"
+    assert "cli-prefer" not in lab.cluster.ask("cibadmin", "--query", "--scope", "constraints")
+    aftermath.check_harm((), Cause.POWER)  # the standby has changed on purpose
+
+
+@pytest.mark.variant
 def test_a_recovery_waits_for_the_vm_that_returns_because_of_it(operator, aftermath, lab):
     """web2 makes room for app1, and goes back as soon as app1 is found on charlie.
 
