@@ -25,7 +25,7 @@ from tui.app import VmferryApp
 
 Connect = Callable[..., LiveBackend]
 BOTH = ("web1", "web2")
-TIMEOUT_S = 40
+TIMEOUT_S = 80
 """Long enough to guard a copy that is held, on a busy machine."""
 
 

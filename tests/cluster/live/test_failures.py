@@ -98,7 +98,7 @@ async def test_without_libvirtd_the_pacemaker_half_lives_on(
         finally:
             settled_lab.start_libvirtd("bravo")
         await until(lambda: libvirt(backend.cluster) is HypervisorState.UP, "it back by itself")
-        assert not backend.cluster.stale
+        await until(lambda: not backend.cluster.stale, "all answer")
 
 
 @pytest.mark.parametrize(

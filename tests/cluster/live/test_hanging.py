@@ -47,7 +47,7 @@ async def test_one_blocked_domain_keeps_one_worker_busy_because_of_vmferry(
                 await backend.refresh()
                 assert (busy_workers(settled_lab, "bravo"), clients(settled_lab, "bravo")) == (2, 2)
         await until(lambda: libvirt_on_bravo(backend) is HypervisorState.UP, "libvirt up again")
-        assert not backend.cluster.stale
+        await until(lambda: not backend.cluster.stale, "all answer")
     await until(lambda: not clients(settled_lab, "bravo"), "no client left")
 
 

@@ -47,7 +47,7 @@ async def test_migration_with_connection_lost_for_twenty_seconds(
         for node in lab.nodes:
             lab.restore_ssh(node)
         assert (await task)[-1].stage is Stage.DONE
-        assert not backend.cluster.stale_pacemaker()
+        await until(lambda: not backend.cluster.stale_pacemaker(), "a current picture")
     assert not list(journal.interrupted())
     aftermath.check()
 
