@@ -19,6 +19,7 @@ from bench.slow_line import slow_line
 from lab import Lab
 from support.terminal import Terminal
 from support.timeline import commands, count_work, in_a_row, read_waits
+from support.waiting import PATIENCE_S
 
 FAR_S = 0.2
 FAR_KBIT_PER_S = 100_000
@@ -65,11 +66,11 @@ def operations(lab: Lab, home: Path, rounds: int = 3) -> Iterator[Row]:
     """In turns with Pacemaker's own tools. Each begins on a lab at its seed."""
     move = "crm_resource --move -r web2 -N bravo"
     ways = (
-        ("a move", ("migrate", "web2", "bravo"), " downtime", move),
-        ("an evacuation", ("evacuate", "alpha"), "and empty", "crm_standby -N alpha -v on"),
+        ("a move", ("migrate", "web2", "bravo"), move),
+        ("an evacuation", ("evacuate", "alpha"), "crm_standby -N alpha -v on"),
     )
-    for name, words, last, theirs in ways:
-        confirmed = partial(_confirmed_s, lab, home, words, last)
+    for name, words, theirs in ways:
+        confirmed = partial(_confirmed_s, lab, home, words)
         by_hand = partial(lab.run, "alpha", "sh", "-c", f"{theirs} && crm_resource --wait")
         took = []
         for _ in range(rounds):
@@ -93,17 +94,18 @@ def operations(lab: Lab, home: Path, rounds: int = 3) -> Iterator[Row]:
 
 
 def _confirmed_s(
-    lab: Lab, home: Path, words: Sequence[str], last: str, config: Path, log: str
+    lab: Lab, home: Path, words: Sequence[str], config: Path, log: str
 ) -> tuple[float, float]:
     """Until the last line: from the start, and from Enter."""
     argv, started = [str(VMFERRY), *words, log, f"--ssh-config={config}", "alpha"], time.monotonic()
     with Terminal(argv, environment(home)) as terminal:
         terminal.until_writes("[y/N]")
         terminal.type("y\r")
-        took_s = timed_s(partial(terminal.until_writes, last))
-        whole_s = time.monotonic() - started
-        terminal.end()
-    return whole_s, took_s
+        entered = last_written = time.monotonic()
+        while terminal.read(PATIENCE_S):
+            last_written = time.monotonic()
+        assert terminal.end() == 0, terminal.text
+    return last_written - started, last_written - entered
 
 
 @contextmanager
