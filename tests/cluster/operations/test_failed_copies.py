@@ -22,6 +22,7 @@ from support.waiting import PATIENCE_S
 MIGRATE = ("migrate", "web2", "bravo", "--yes")
 SHORTEST_TIMEOUT = '<op id="web2-migrate_to" timeout="45s"/>'
 """As short as vmferry leaves it for this guest."""
+HOME = '<rsc_location id="home" rsc="web2" node="charlie" score="5000"/>'
 TIMED_OUT = r"Result of migrate_to operation for web2 .*Timed Out"
 
 
@@ -104,18 +105,21 @@ def test_the_failed_copy_of_a_companion_is_not_blamed_on_a_change(operator, afte
         assert "web2" in ended.said.splitlines()[-1]
 
 
-@pytest.mark.variant
-def test_a_vm_that_returns_after_a_standby_is_guarded(operator, aftermath, lab):
+def give_web2_a_home_in_standby(lab):
     lab.run("alpha", "crm_standby", "--node", "charlie", "--update", "on")
     with hurried(lab):
         lab.wait(lambda: lab.where("app1") in ("alpha", "bravo"), PATIENCE_S, "the move of app1")
-    home = '<rsc_location id="home" rsc="web2" node="charlie" score="5000"/>'
-    modify(lab, f"<constraints>{home}</constraints>")
+    modify(lab, f"<constraints>{HOME}</constraints>")
+
+
+@pytest.mark.variant
+def test_a_vm_that_returns_after_a_standby_is_guarded(operator, aftermath, lab):
+    give_web2_a_home_in_standby(lab)
     aftermath.begin()
     with operator.running("unstandby", "charlie", "--yes") as unstandby:
         with held(lab, "web2"):
             unstandby.until(lambda: is_copying(lab, "web2"), "the copy")
-            lab.run("alpha", "cibadmin", "--modify", "--xml-text", home.replace("5000", "-5000"))
+            lab.run("alpha", "cibadmin", "--modify", "--xml-text", HOME.replace("5000", "-5000"))
             unstandby.until(lambda: in_maintenance(lab), "the guard of web2")
         with hurried(lab):
             unstandby.end().expect(DONE)
@@ -125,11 +129,7 @@ def test_a_vm_that_returns_after_a_standby_is_guarded(operator, aftermath, lab):
 
 @pytest.mark.variant
 def test_clear_removes_the_constraint_that_a_recovery_leaves(operator, aftermath, lab):
-    lab.run("alpha", "crm_standby", "--node", "charlie", "--update", "on")
-    with hurried(lab):
-        lab.wait(lambda: lab.where("app1") in ("alpha", "bravo"), PATIENCE_S, "the move of app1")
-    home = '<rsc_location id="home" rsc="web2" node="charlie" score="5000"/>'
-    modify(lab, f"<constraints>{home}</constraints>")
+    give_web2_a_home_in_standby(lab)
     aftermath.begin()
     with operator.running("unstandby", "charlie", "--yes") as unstandby, held(lab, "web2"):
         unstandby.until(lambda: is_copying(lab, "web2"), "the copy")
