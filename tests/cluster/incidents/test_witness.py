@@ -52,7 +52,10 @@ def moved(scene: Scene, vm: str, node: str) -> None:
 
 
 def live_through(scene: Scene) -> None:
-    """Six moves, a ban, a standby, a migration that fails, a node that is killed and comes back."""
+    """Six moves, a ban, a standby, a migration that fails, a node that is killed and comes back.
+
+    Each change waits for the running transition, or Pacemaker would record it only afterwards.
+    """
     lab = scene.lab
     for vm, node in (("web1", "bravo"), ("web2", "bravo"), ("app1", "alpha")):
         moved(scene, vm, node)
@@ -60,10 +63,12 @@ def live_through(scene: Scene) -> None:
         moved(scene, vm, node)
     lab.run("charlie", "crm_resource", "--ban", "--resource", "web2", "--node", "alpha")
     scene.until(lambda: lab.where("web2") in ("bravo", "charlie"), "web2 has left")
+    scene.rest()
     lab.run("charlie", "crm_resource", "--clear", "--resource", "web2")
     scene.rest()
     lab.run("alpha", "crm_standby", "--node", "charlie", "--update", "on")
     scene.until(lambda: lab.where("app1") in ("alpha", "bravo"), "app1 has left")
+    scene.rest()
     lab.run("alpha", "crm_standby", "--node", "charlie", "--update", "off")
     scene.rest()
     boots = lab.guest("web1").boots
