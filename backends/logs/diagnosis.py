@@ -76,8 +76,9 @@ def diagnose(
     arrived = _find_arrival(operation, during)
     # An error after which the migration went on is not why it was counted as failed.
     suspects = [line for line in during if arrived is None or line.at >= arrived]
+    at_startup = list(_find_startup_errors(operation, lines))
     messages = [
-        *_find_late_errors(operation, lines),
+        *((line.node, _plain(line.text)) for line in at_startup if line not in during),
         *_quote_fence_agent(operation, during),
         *_output(operation, during),
         *_errors(operation, suspects),
@@ -87,10 +88,13 @@ def diagnose(
         absent = f"it is not, or no longer, in the logs of {all_of(operation.nodes)}"
         return OperationError(operation, missing=missing or absent, had_arrived=arrived is not None)
     node, message = min(messages, key=lambda each: _is_consequence(each[1]))
+    of_startup = any(_plain(line.text) in message for line in at_startup)
     message = _PREAMBLE.sub("", message)
     if len(message) > _LONGEST:
         message = f"{message[: _LONGEST // 2]} … {message[-_LONGEST // 2 :]}"
-    return OperationError(operation, message, node, had_arrived=arrived is not None)
+    return OperationError(
+        operation, message, node, had_arrived=arrived is not None, of_startup=of_startup
+    )
 
 
 def _find_arrival(operation: FailedOperation, lines: Sequence[LogLine]) -> float | None:
@@ -102,19 +106,17 @@ def _find_arrival(operation: FailedOperation, lines: Sequence[LogLine]) -> float
     return next((at for at in times if operation.began <= at <= operation.ended + 1), None)
 
 
-def _find_late_errors(
-    operation: FailedOperation, lines: Sequence[LogLine]
-) -> Iterator[tuple[str, str]]:
-    """Yield the errors of a QEMU process that was still starting when the operation ended."""
+def _find_startup_errors(operation: FailedOperation, lines: Sequence[LogLine]) -> Iterator[LogLine]:
+    """Yield why the operation's QEMU process could not start. It may give up only after the
+    operation has ended."""
     place, is_own = (Source.QEMU, operation.starts_qemu_on), False
     for line in lines:
         if (line.source, line.node) != place or operation.resource not in line.vms:
             continue
-        is_late = line.at > operation.ended + _SLACK_S
         if line.text.startswith("starting up"):
             is_own = line.at <= operation.ended
-        elif is_own and is_late and line.level is Level.ERROR and _OF_OPTION.match(line.text):
-            yield line.node, _plain(line.text)
+        elif is_own and line.level is Level.ERROR and _OF_OPTION.match(line.text):
+            yield line
 
 
 def _quote_fence_agent(

@@ -56,13 +56,15 @@ class FailedOperation(Struct, frozen=True):
 class OperationError(Struct, frozen=True):
     """The `message` of libvirt, QEMU or the agent, and the `node` that has logged it. If there is
     none, `missing` says why. `had_arrived`: whether libvirt had completed the migration that
-    Pacemaker counts as failed."""
+    Pacemaker counts as failed. `of_startup`: whether the message says why QEMU could not start,
+    which is never the result of an abort."""
 
     operation: FailedOperation
     message: str | None = None
     node: str | None = None
     missing: str | None = None
     had_arrived: bool = False
+    of_startup: bool = False
 
     def added_to(self, text: str) -> str:
         """A sentence about the failure, with this error in place of a reason that says nothing."""

@@ -81,7 +81,9 @@ async def read_events(
 def _with_abort(event: UngroupedEntry, sent: Sequence[Note]) -> UngroupedEntry:
     """Reword the failure that Pacemaker records for a migration which vmferry has aborted."""
     entry, error = event.entry, event.entry.error
-    if entry.kind != "migrate_to-failed" or error is None or not was_aborted(error.operation, sent):
+    if entry.kind != "migrate_to-failed" or error is None:
+        return event
+    if error.of_startup or not was_aborted(error.operation, sent):
         return event
     trip = f"{entry.node} → {entry.target or '?'}"
     text = f"the migration of {entry.vm} {trip} was aborted with vmferry"

@@ -225,20 +225,23 @@ class ClosingCheck:
 
     async def _explain_failures(self) -> list[str]:
         """Return the errors behind the actions that have failed meanwhile, from the logs. An abort
-        makes `migrate_to` fail, which needs no explanation."""
+        makes `migrate_to` fail, which needs no explanation unless QEMU could not start."""
         from backends.logs.failures import explain_failures
 
         unrelated, aborted = self._ledger.notes(), self._list_aborted()
-        failures = []
-        for failure, cluster in self._ledger.failures.items():
-            is_by_abort = failure.task == "migrate_to" and failure.resource in aborted
-            is_harmless_abort = is_by_abort and self._ledger.has_run_on(failure.resource)
-            if failure.resource not in unrelated and not is_harmless_abort:
-                failures.append((failure, cluster))
+        failures = [
+            (f, at) for f, at in self._ledger.failures.items() if f.resource not in unrelated
+        ]
         errors = await asyncio.gather(
             *(explain_failures(self._backend, [failure], cluster) for failure, cluster in failures)
         )
-        return [str(error) for error in chain.from_iterable(errors)]
+        texts = []
+        for error in chain.from_iterable(errors):
+            task, vm = error.operation.task, error.operation.resource
+            is_by_abort = task == "migrate_to" and vm in aborted and not error.of_startup
+            if not (is_by_abort and self._ledger.has_run_on(vm)):
+                texts.append(str(error))
+        return texts
 
     async def _find_pending(self) -> set[str]:
         """Return the awaited resources that are busy, or that the scheduler would act on."""

@@ -120,9 +120,9 @@ def test_a_broken_tls_channel_is_only_a_consequence(node, cause):
 NO_CEPH = 'qemu: -blockdev {"driver":"rbd"}: error connecting: Connection timed out'
 
 
-def qemu_log(error, *starts):
+def qemu_log(error, *starts, failed_at=402):
     started = (Source.QEMU, Level.NOTICE, "qemu(web1)", "starting up libvirt", ("web1",))
-    failed = line(error, "bravo", Source.QEMU, at=402)
+    failed = line(error, "bravo", Source.QEMU, at=failed_at)
     return [*(LogLine(at, "bravo", *started) for at in starts), failed]
 
 
@@ -130,6 +130,20 @@ def test_the_error_of_a_qemu_that_gives_up_after_the_operation_is_found():
     error = diagnose(MIGRATION, qemu_log(NO_CEPH, 101), [])
     assert error.message == "qemu: error connecting: Connection timed out"
     assert "that bravo can reach them" in fix_for(error)
+    assert error.of_startup
+
+
+@pytest.mark.parametrize(
+    ("output", "of_startup"),
+    [
+        (f"internal error: process exited while connecting to monitor: {NO_CEPH}", True),
+        ("operation aborted: job 'migration out' canceled by client", False),
+    ],
+)
+def test_the_agent_may_repeat_why_qemu_could_not_start(output, of_startup):
+    said = line(f"web1_migrate_to_0[401] error output [ error: {output} ]")
+    error = diagnose(MIGRATION, [*qemu_log(NO_CEPH, 101, failed_at=109), said], [])
+    assert error.of_startup is of_startup
 
 
 def test_later_errors_of_another_qemu_or_of_a_running_one_are_not_taken():

@@ -8,6 +8,7 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.journal.intents import RescueIntent
 from backends.journal.store import Journal
 from backends.model.explanation import Explanation
+from backends.model.failures import FailedOperation, OperationError
 from backends.model.timeline import Entry, Severity
 from backends.operations.supervising.rescue.own_abort import with_own_abort
 
@@ -17,7 +18,7 @@ TRIED = "you tried to abort the migration of web1 to {target}"
 UNKNOWN = f"{TRIED}, but the journal does not say whether that worked"
 
 
-async def explain(directory, kind, source, target, outcome, node=None):
+async def explain(directory, kind, source, target, outcome, node=None, error=None):
     """web1 is running on alpha now."""
     async with SimulatedBackend(3, 12, speed=0, scenario="calm") as backend:
         cluster, journal = backend.cluster, Journal(directory)
@@ -35,8 +36,8 @@ async def explain(directory, kind, source, target, outcome, node=None):
     )
     entry.note("aborting", "stop copying web1", command="virsh domjobabort web1")
     entry.close(outcome, node=node)
-    event = Entry(AT, "migrate_to-failed", Severity.BAD, FAILED, "web1", source)
-    found = Explanation("web1", event, (event,), summary=FAILED)
+    event = Entry(AT, "migrate_to-failed", Severity.BAD, FAILED, "web1", source, error=error)
+    found = Explanation("web1", event, (event,), summary=FAILED, failures=(event,))
     return with_own_abort(found, journal, cluster).summary
 
 
@@ -69,3 +70,12 @@ async def test_only_a_recovery_that_worked_is_told(tmp_path, outcome, told):
 async def test_the_node_counts_whatever_the_outcome_says(tmp_path):
     told = await explain(tmp_path, "abort", "bravo", "alpha", "reworded", node="bravo")
     assert told == "you aborted the migration of web1 to alpha"
+
+
+@pytest.mark.parametrize(
+    ("of_startup", "told"), [(True, FAILED), (False, "you aborted the migration of web1 to bravo")]
+)
+async def test_an_abort_does_not_replace_the_error_of_a_starting_qemu(tmp_path, of_startup, told):
+    failed = FailedOperation("web1", "migrate_to", "alpha", AT - 30, AT + 5)
+    error = OperationError(failed, "an error", "bravo", of_startup=of_startup)
+    assert await explain(tmp_path, "abort", "alpha", "bravo", "on alpha", error=error) == told

@@ -45,6 +45,8 @@ def with_own_abort(found: Explanation, journal: Journal, cluster: Cluster) -> Ex
     intent, node = rescue
     if not is_abort(intent):
         return found if node is None else _mention_rescue(found, intent)
+    if any(error.of_startup for error in found.errors):
+        return found  # The migration would have failed without the abort, and this says why.
     if event is None or abs(event.at - intent.at) <= _LASTS_S:
         return _explain_abort(found, intent, node)
     return found

@@ -9,6 +9,7 @@ from backends.history.timeline.builder import UngroupedEntry
 from backends.history.why.attribution import _with_abort
 from backends.history.why.latest import explain_latest
 from backends.model.failures import FailedOperation, OperationError
+from backends.model.logs import Source
 from backends.model.migration import MigrationPolicy
 from backends.model.timeline import Entry, Severity
 from backends.operations.checklist.summary import summarize
@@ -20,6 +21,7 @@ from support.operations.scene import calm
 from support.workflow_helpers import confirm_and_run, failure_of, is_copying
 
 STAYS = "Aborted. web1 is still running on alpha."
+NO_DISK = """qemu-kvm: -blockdev {"driver":"file"}: Could not open '/mnt/hung.img': I/O error"""
 
 
 async def plan_endless_move(backend, journal, vms="web1", *, protect=True):
@@ -52,6 +54,21 @@ async def test_a_copy_that_is_given_up_has_one_cause_and_one_advice(journal, pro
         assert error.ending == STAYS
         why = await ask_why(backend, journal, began)
         assert why == "vmferry aborted the migration of web1 to bravo"
+
+
+async def test_an_abort_does_not_hide_why_qemu_could_not_start(journal):
+    async with calm() as backend:
+        reports, state = [], backend.world.state
+        domain, lines = backend.world.guest("web1").domain, ["starting up libvirt", NO_DISK]
+
+        def report(progress):
+            reports.append(progress)
+            while is_copying(progress) and lines:
+                state.logs.write(state.now, "bravo", domain, lines.pop(0), source=Source.QEMU)
+
+        error = await failure_of(confirm(await plan_endless_move(backend, journal), report))
+        assert error.ending == STAYS
+        assert any("/mnt/hung.img" in text for text in list_blame(error, reports))
 
 
 async def test_a_move_that_the_operator_aborts_from_elsewhere_has_not_failed(journal):
@@ -90,20 +107,25 @@ async def test_moves_that_wait_behind_an_aborted_one_are_only_not_moved(journal)
 
 
 @pytest.mark.parametrize(
-    ("kind", "node", "ago_s", "is_own"),
+    ("kind", "node", "ago_s", "of_startup", "is_own"),
     [
-        ("migrate_to-failed", "alpha", 0, True),
-        ("migrate_to-failed", "alpha", 600, False),
-        ("migrate_to-failed", "charlie", 0, False),
-        ("migrate_to-timed-out", "alpha", 0, False),
+        ("migrate_to-failed", "alpha", 0, False, True),
+        ("migrate_to-failed", "alpha", 0, True, False),
+        ("migrate_to-failed", "alpha", 600, False, False),
+        ("migrate_to-failed", "charlie", 0, False, False),
+        ("migrate_to-timed-out", "alpha", 0, False, False),
     ],
 )
-async def test_history_tells_an_abort_from_a_failure(journal, kind, node, ago_s, is_own):
+async def test_history_tells_an_abort_from_a_failure(
+    journal, kind, node, ago_s, of_startup, is_own
+):
     async with calm() as backend:
         began = time.time()
         await failure_of(confirm_and_run(await plan_endless_move(backend, journal)))
         failed = FailedOperation("web1", "migrate_to", node, began - ago_s, time.time() - ago_s)
-        error = OperationError(failed, "Broken pipe")
+        error = OperationError(
+            failed, NO_DISK if of_startup else "Broken pipe", of_startup=of_startup
+        )
         entry = Entry(
             failed.began, kind, Severity.BAD, "failed", "web1", node, "bravo", error=error
         )
