@@ -13,6 +13,7 @@ from math import ceil
 
 import pytest
 
+from backends.aio.limits import MOST_SLOWNESS, stretch
 from lab.stacks import STACKS
 from support.paths import PROGRAM
 from support.stacks.footprint import list_rotated_logs, measure, report
@@ -36,6 +37,7 @@ X
 BOUNDED_ELSEWHERE = (
     "/var/log/sshd.log",  # The lab's stand-in for the journal.
     "/var/lib/ceph/mon/*/store.db/*",  # It grows at rest too, until the monitor compacts it.
+    "/var/lib/pacemaker/pengine/*",  # Pacemaker's recheck writes one at rest too, and rotates them.
 )
 
 
@@ -59,8 +61,10 @@ def run_rounds(site, count):
 
 
 def measure_nodes(site):
-    """Measure twice, to leave out what is only passing, such as Pacemaker's monitors."""
+    """Measure twice, to leave out what is only passing: Pacemaker's monitors, and the last tick of
+    a probe script, whose `sleep` takes a second for each step of the node's slowness."""
     first = {name: measure(node) for name, node in site.lab.members.items()}
+    time.sleep(stretch(MOST_SLOWNESS))
     return {name: first[name] & measure(node) for name, node in site.lab.members.items()}
 
 
