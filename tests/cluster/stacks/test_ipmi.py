@@ -72,12 +72,13 @@ def test_a_target_that_hangs_on_a_disk_is_named_with_its_error(site):
                 move.wait(PATIENCE_S)
             sys.stdout.write(said := output.read_text())
     why = site.vmferry("why", "web2").stdout
-    note, error, advice = said.splitlines()[-3:]
+    error, advice, ending = said.splitlines()[-3:]
     assert "waiting for QEMU on charlie" in said and "web2: copying" not in said
     assert (meanwhile["node"], meanwhile["guest"]) == (home, "runs")
-    assert "/run/hung-disk" in why and "/run/hung-disk" in note
+    assert "/run/hung-disk" in why and "/run/hung-disk" in error
     assert f"web2 keeps running on {home}" in error
     assert "can open the guest's disks" in advice and "longer timeout" not in advice
+    assert ending == f"Aborted. web2 is still running on {home}."
 
 
 def test_a_wrong_bmc_password_gets_its_cause_and_advice_that_works(site):
