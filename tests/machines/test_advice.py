@@ -76,4 +76,7 @@ def test_the_advice_lets_sanlock_outlast_a_standby():
         assert vmferry(rack, "evacuate", "bravo", "--yes") == 0
         rack.bravo.run(f"{SETTLE}; systemctl is-active sanlock; ! mountpoint /srv/vms")
         assert vmferry(rack, "unstandby", "bravo", "--yes") == 0
+        assert not [each for each in of_storage(rack) if each["state"] == "wrong"]
+        for machine in rack.machines.values():
+            machine.wait_until("sanlock client host_status | grep '^2 timestamp [1-9]'")
         assert of_storage(rack) == []

@@ -188,28 +188,32 @@ def _of_node(
 def _judge_visibility(
     known: Mapping[str, Status], hosts: Mapping[str, ProbeResult]
 ) -> Iterator[Finding]:
-    """Whether nodes that are in the same lockspace, by its name, see each other there."""
-    joined = {
-        node: {space.name: space for space in status.lockspaces} for node, status in known.items()
-    }
-    for node, spaces in joined.items():
+    """Whether nodes that are in the same lockspace, by its name, see each other there.
+
+    sanlock reads the hosts when it renews its lease, every 20 s by default. A node that has just
+    joined lists none until its first renewal, and the others need as long to list that node.
+    """
+    seen: dict[str, dict[str, frozenset[int]]] = {}
+    for node in known:
         try:
-            seen = parse_hosts(hosts[node].stdout)
+            seen[node] = parse_hosts(hosts[node].stdout)
         except BadAnswer as error:
-            yield Finding(
-                Topic.LOCKING, "sanlock", State.UNKNOWN, error.what, node=node, impact=NOW_UNKNOWN
-            )
-            continue
+            yield _unknown(node, error.what)
+    joined = {node: {space.name: space for space in known[node].lockspaces} for node in seen}
+    for node, spaces in joined.items():
         for name, space in spaces.items():
+            if not seen[node].get(name):
+                yield _unknown(node, f"sanlock has not listed the hosts in lockspace {name} yet")
+                continue
             others = {
                 other: theirs[name].host_id
                 for other, theirs in joined.items()
-                if other != node and name in theirs
+                if other != node and name in theirs and seen[other].get(name)
             }
             strangers = [
                 other
                 for other, host_id in others.items()
-                if host_id == space.host_id or host_id not in seen.get(name, frozenset())
+                if host_id == space.host_id or host_id not in seen[node][name]
             ]
             if strangers:
                 yield _wrong(
@@ -223,6 +227,10 @@ def _judge_visibility(
 def _blocks_migrations_to(finding: Finding) -> Finding:
     """Mark a problem as one that keeps every guest from its node."""
     return replace(finding, impact=CANNOT_RUN, paths=(MigrationPath(target=finding.node),))
+
+
+def _unknown(node: str, seen: str) -> Finding:
+    return Finding(Topic.LOCKING, "sanlock", State.UNKNOWN, seen, node=node, impact=NOW_UNKNOWN)
 
 
 def _wrong(node: str, seen: str, why: str, *fixes: Fix) -> Finding:

@@ -178,6 +178,16 @@ def test_lease_areas_that_are_not_the_same_are_found() -> None:
     assert "does not see alpha" in findings[0].seen
 
 
+def test_a_node_that_has_just_joined_is_not_taken_for_one_with_another_lease_area() -> None:
+    """sanlock 3.9.5 answers like this for 20 s after bravo has come out of standby."""
+    head = f"lockspace {sanlock.LIBVIRT}\n"
+    findings = sanlock_found(
+        alpha={sanlock.HOSTS.name: f"{head}1 timestamp 201\n2 timestamp 0\n"},
+        bravo={sanlock.HOSTS.name: head},
+    )
+    assert [(each.state, each.node) for each in bad(findings)] == [(State.UNKNOWN, "bravo")]
+
+
 def test_one_host_id_in_a_lockspace_on_two_nodes_is_found_on_both() -> None:
     twin = {
         sanlock.STATUS.name: f"daemon x\ns {sanlock.LIBVIRT}:1:{sanlock.LEASES}/area:0\n",
@@ -222,6 +232,7 @@ def test_the_audit_compares_the_timeout_of_start_with_the_lease(timeout, is_shor
 
 def sanlock_found(
     ids: tuple[str, str] = ("1", "2"),
+    alpha: Outputs | None = None,
     bravo: Outputs | None = None,
     directories: tuple[str, str] | None = None,
 ) -> list[Finding]:
@@ -242,7 +253,7 @@ def sanlock_found(
     return found(
         here,
         there,
-        alpha=states[0],
+        alpha={**states[0], **(alpha or {})},
         bravo={**states[1], **(bravo or {})},
         directories=directories or (shared, shared),
     )
