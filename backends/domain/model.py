@@ -20,6 +20,8 @@ class Machine(Struct, frozen=True):
     cpu: str | None = None
     """The `<cpu>` element; `None` if it names no model, so that the guest has QEMU's default."""
     passthrough: bool = False
+    disabled_features: tuple[str, ...] = ()
+    """The features of the CPU that are hidden from the guest."""
 
 
 class Disk(Struct, frozen=True):

@@ -121,6 +121,9 @@ def _read_machine(root: etree._Element) -> Machine:
         type=text(root, "os/type/@machine") or "",
         cpu=etree.tostring(cpus[0], encoding="unicode", with_tail=False) if cpus else None,
         passthrough=text(root, "cpu/@mode") in ("host-passthrough", "maximum"),
+        disabled_features=tuple(
+            each.get("name", "") for each in select(root, "cpu/feature[@policy='disable']")
+        ),
     )
 
 

@@ -164,29 +164,6 @@ class TestCpu:
         assert findings == [(State.WRONG, "bravo", "web1")]
         assert "lacks vaes" in only(cpu.judge, context, "cpu").seen
 
-    def test_the_host_s_own_cpu_on_one_that_has_more_is_a_warning(self) -> None:
-        more = CAPABILITIES.replace("<feature", "<feature name='avx512f'/><feature")
-        assert machines(domain=PASSTHROUGH, capabilities=more)[1] == [
-            (State.WARNING, "bravo", "web1")
-        ]
-
-    @pytest.mark.parametrize(("stepping", "state"), [("0", State.WARNING), ("7", State.WRONG)])
-    def test_one_cpu_under_two_names_is_a_warning(self, stepping: str, state: State) -> None:
-        """A newer libvirt knows a model by its own name that was another one's with features."""
-        signed = CAPABILITIES.replace(
-            "<vendor>", "<signature family='23' model='49' stepping='{}'/><vendor>"
-        )
-        renamed = signed.format(stepping).replace("EPYC-Rome", "EPYC-Rome-v4")
-        first = signed.format("0")
-        outputs: dict[str, dict[str, Text]] = {
-            "alpha": {"domains": PASSTHROUGH, "capabilities": first},
-            "bravo": {
-                "capabilities": renamed.replace("<feature name='vaes'/>", ""),
-                "emulators": "/usr/bin/qemu-system-x86_64\n",
-            },
-        }
-        assert only(cpu.judge, make(outputs), "cpu").state is state
-
     def test_no_answer_from_where_it_runs_is_unknown(self) -> None:
         context = make({"alpha": {"domains": ProbeResult()}, "bravo": {}})
         assert found(cpu.judge, context) == [(State.UNKNOWN, "alpha", "web1")]
@@ -206,6 +183,94 @@ class TestCpu:
         context = make({"alpha": {"domains": DOMAIN + text}})
         assert domain(context, "web1") is not None
         list(cpu.judge(context))
+
+
+def host(model="EPYC-Rome", features="vaes", vendor="AMD", family=None) -> str:
+    signature = f"<signature family='{family}' model='1' stepping='0'/>" if family else ""
+    listed = "".join(f"<feature name='{name}'/>" for name in features.split())
+    described = CAPABILITIES.replace("EPYC-Rome", model).replace("AMD", vendor)
+    return described.replace("<feature name='vaes'/>", signature + listed)
+
+
+# `virsh cpu-compare --error` of libvirt 9.0.
+HAS_ALL = "Host CPU is a superset of CPU described in /dev/stdin\n"
+FAILED = "error: Failed to compare host CPU with /dev/stdin\nerror: "
+LACKS = ProbeResult(
+    1,
+    "",
+    f"{FAILED}the CPU is incompatible with host CPU: Host CPU does not provide required features: "
+    "pku, erms\n",
+)
+UNKNOWN_MODEL = ProbeResult(1, "", f"{FAILED}internal error: Unknown CPU model EPYC-Milan\n")
+ROME, MILAN = host(family=23), host("EPYC-Milan", "", family=25)
+
+
+def between_hosts(alpha, bravo, on_bravo=HAS_ALL, on_alpha=LACKS, domain=PASSTHROUGH):
+    """Return the findings for web1's move from alpha to bravo, and for its way back."""
+    outputs: dict[str, dict[str, Text]] = {
+        "alpha": {"domains": domain, "capabilities": alpha},
+        "bravo": {"capabilities": bravo, "emulators": "/usr/bin/qemu-system-x86_64\n"},
+    }
+    for node, answer in (("alpha", on_alpha), ("bravo", on_bravo)):
+        asked = cpu.further_probes(make(outputs), node)
+        outputs[node] |= {each.name: answer for each in asked if "cpu-compare" in each.script}
+    findings = list(cpu.judge(make(outputs)))
+    (there,) = [each for each in findings if each.affects("web1", "alpha", "bravo")]
+    return there, [each for each in findings if each.affects("web1", "bravo", "alpha")]
+
+
+class TestTwoHostCpus:
+    @pytest.mark.parametrize("mode", ["host-passthrough", "maximum"])
+    @pytest.mark.parametrize("newer", [MILAN, host(features="vaes avx512f", family=23)])
+    def test_a_superset_is_a_warning_and_the_way_back_is_harmful(self, mode, newer) -> None:
+        domain = PASSTHROUGH.replace("host-passthrough", mode)
+        there, (back,) = between_hosts(ROME, newer, domain=domain)
+        assert (there.state, there.impact.migration) == (State.WARNING, Effect.RISKY)
+        assert "lack" not in there.seen + there.why
+        assert "hang or crash" in there.why and "cannot return to alpha live" in there.why
+        assert (back.state, back.effect) == (State.WARNING, Effect.HARMS)
+
+    @pytest.mark.parametrize(
+        ("target", "answer", "said"),
+        [
+            (ROME, LACKS, "which lacks erms and pku"),
+            (ROME, UNKNOWN_MODEL, "has not confirmed"),
+            (ROME, ProbeResult(), "has not confirmed"),
+            (host("Icelake-Server", vendor="Intel"), HAS_ALL, "another vendor"),
+        ],
+    )
+    def test_any_other_cpu_harms_the_guest(self, target, answer, said) -> None:
+        there, _ = between_hosts(MILAN, target, on_bravo=answer)
+        assert (there.state, there.effect) == (State.WRONG, Effect.HARMS)
+        assert said in there.seen
+
+    def test_if_each_lacks_something_both_directions_are_harmful(self) -> None:
+        there, (back,) = between_hosts(ROME, MILAN, on_bravo=LACKS)
+        assert there.effect is back.effect is Effect.HARMS
+
+    def test_a_feature_that_is_hidden_from_the_guest_is_not_missed(self) -> None:
+        hidden = PASSTHROUGH.replace("'require' name='x2apic'", "'disable' name='vaes'")
+        there, back = between_hosts(host(), host(features=""), domain=hidden)
+        assert there.state is State.WARNING and not back
+
+    @pytest.mark.parametrize(
+        ("answer", "state"), [(UNKNOWN_MODEL, State.WARNING), (LACKS, State.WRONG)]
+    )
+    def test_one_cpu_under_two_names_is_a_warning_unless_a_feature_is_off(self, answer, state):
+        """A newer libvirt knows a model by its own name that was another one's with features."""
+        there, _ = between_hosts(host("EPYC-Rome-v4", "", family=23), ROME, on_bravo=answer)
+        assert there.state is state and "lacks vaes" not in there.seen
+
+    def test_two_cpus_under_one_name_are_a_warning(self) -> None:
+        assert between_hosts(ROME, host(family=25))[0].state is State.WARNING
+
+    def test_cpus_that_libvirt_does_not_recognize_are_unknown(self) -> None:
+        assert between_hosts(host(""), host(""))[0].state is State.UNKNOWN
+
+    def test_the_target_is_asked_about_the_cpu_of_the_source(self) -> None:
+        alpha = {"domains": PASSTHROUGH, "capabilities": ROME}
+        script = compared(make({"alpha": alpha, "bravo": {"capabilities": MILAN}}), "bravo").script
+        assert "<model>EPYC-Rome</model>" in script and '<feature name="vaes"/>' in script
 
 
 def meminfo(gib: float) -> str:

@@ -2,6 +2,12 @@
 
 `virsh hypervisor-cpu-compare` (libvirt 4.4 and newer) compares what QEMU on the target can provide
 with the CPU that the guest has now, not with the one in its configuration.
+
+With host-passthrough or maximum, libvirt does not preserve the guest's CPU: after a migration it
+has that of the target. libvirt calls that dangerous unless both hosts are identical (formatdomain,
+"CPU model and topology"). So the hosts' CPUs are compared. A target that has every feature of the
+source gets a warning, and any other harms the guest. Where the guest has booted makes no
+difference, since each program may look for features when it starts.
 """
 
 from __future__ import annotations
@@ -10,6 +16,9 @@ import hashlib
 import shlex
 from collections.abc import Iterator, Mapping
 from itertools import filterfalse
+
+from lxml import etree
+from msgspec import Struct
 
 from backends.doctor.check import Check
 from backends.doctor.checks.resource.fixes import edit_definition
@@ -36,25 +45,60 @@ from backends.model.impact import (
     Impact,
     Start,
 )
+from backends.model.text import any_of, some_of
 
 _URI = "qemu:///system"
+_MAY_CRASH = "the guest may keep using instructions that the CPU there lacks, and crash"
+_HAS_ALL = "which has every feature that the guest needs"
+_NOT_IDENTICAL = (
+    "a live migration is likely to work, but libvirt warns that the guest may hang or crash "
+    "unless both hosts are identical"
+)
+
+
+class _HostCpu(Struct, frozen=True):
+    """A node's CPU, as `virsh capabilities` describes it."""
+
+    arch: str
+    vendor: str
+    model: str
+    features: frozenset[str]
+    """Only those that the model does not include."""
+    signature: tuple[str, ...] | None
+    """Family, model and stepping. libvirt reports them since 6.0."""
+
+    def __str__(self) -> str:
+        return f"{self.vendor} {self.model}".strip()
 
 
 def _comparison(machine: Machine) -> Probe | None:
-    """Return the probe that compares the CPU; `None` if there is no model to compare.
-
-    A text cannot contain its own digest, so that is a safe end for the here-document.
-    """
+    """Return the probe that compares the CPU; `None` if there is no model to compare."""
     if machine.cpu is None or machine.passthrough:
         return None
-    digest = hashlib.sha256(repr(machine).encode()).hexdigest()[:16]
-    words = (
-        "virsh", "-q", "-c", _URI, "hypervisor-cpu-compare", "/dev/stdin", "--error",
+    options = (
         "--virttype", machine.kind, "--emulator", machine.emulator,
         "--arch", machine.arch, "--machine", machine.type,
     )  # fmt: skip
-    script = f"exec {shlex.join(words)} <<'{digest}'\n{machine.cpu}\n{digest}"
-    return Probe(f"cpu {digest}", script)
+    return _compare("hypervisor-cpu-compare", machine.cpu, *options)
+
+
+def _host_comparison(cpu: _HostCpu) -> Probe:
+    """Return the probe that compares a node's CPU with this one. Only libvirt knows which features
+    each model includes."""
+    root = etree.Element("cpu")
+    for tag, text in (("arch", cpu.arch), ("model", cpu.model), ("vendor", cpu.vendor)):
+        if text:
+            etree.SubElement(root, tag).text = text
+    for name in sorted(cpu.features):
+        etree.SubElement(root, "feature", name=name)
+    return _compare("cpu-compare", etree.tostring(root, encoding="unicode"))
+
+
+def _compare(command: str, xml: str, *options: str) -> Probe:
+    """A text cannot contain its own digest, so that is a safe end for the here-document."""
+    words = shlex.join(("virsh", "-q", "-c", _URI, command, "/dev/stdin", "--error", *options))
+    digest = hashlib.sha256(f"{words}{xml}".encode()).hexdigest()[:16]
+    return Probe(f"cpu {digest}", f"exec {words} <<'{digest}'\n{xml}\n{digest}")
 
 
 def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
@@ -65,6 +109,11 @@ def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
         script = f'for e in {shlex.join(emulators)}; do [ -x "$e" ] && echo "$e"; done; true'
         yield Probe("emulators", script, is_quick=True)
     yield from filter(None, map(_comparison, machines))
+    cpus = _host_cpus(context)
+    if node in cpus and any(machine.passthrough for machine in _homes(context)):
+        for other in dict.fromkeys(cpus.values()):
+            if other.vendor == cpus[node].vendor and other.model != cpus[node].model:
+                yield _host_comparison(other)
 
 
 @cached_per_context
@@ -100,6 +149,8 @@ def judge(context: CheckContext) -> Iterator[Finding]:
             yield from found
             if not found:
                 fit.add(target)
+        if machine.passthrough:
+            yield from _judge_next_moves(context, vm, machine, home)
         if good := [target for target in targets if target in fit]:
             text = (
                 f"its CPU, {machine.type} and {machine.emulator} are available on {', '.join(good)}"
@@ -144,7 +195,7 @@ def _judge_target(
         yield from lacking
         return
     if machine.passthrough:
-        yield from _judge_passthrough(context, vm, home, target)
+        yield from _judge_passthrough(context, vm, machine, home, target)
     elif (probe := _comparison(machine)) is not None:
         output = context.output(target, probe.name)
         if output.answered and not output.ok and "incompatible" in output.stderr:
@@ -245,8 +296,10 @@ def _judge_machine(
         )
 
 
-def _judge_passthrough(context: CheckContext, vm: str, home: str, target: str) -> Iterator[Finding]:
-    ours, theirs = _host_cpu(context, home), _host_cpu(context, target)
+def _judge_passthrough(
+    context: CheckContext, vm: str, machine: Machine, home: str, target: str
+) -> Iterator[Finding]:
+    ours, theirs = _host_cpus(context).get(home), _host_cpus(context).get(target)
     if ours is None or theirs is None:
         seen = "it uses its host's CPU, and the CPU of at least one of the nodes is not known"
         yield Finding(
@@ -259,46 +312,107 @@ def _judge_passthrough(context: CheckContext, vm: str, home: str, target: str) -
             doubt=Doubt.CANNOT_JUDGE,
             impact=MIGRATION_UNKNOWN,
         )
-    elif ours != theirs:
-        # Two releases of libvirt may name the same CPU differently, and its list of features
-        # depends on the name.
-        same = _silicon(context, home) == _silicon(context, target) is not None
-        renamed = same and ours[0] != theirs[0]
-        lacking = [] if renamed else sorted(ours[1] - theirs[1])
-        wrong = not renamed and (bool(lacking) or ours[0] != theirs[0])
-        less = f", which lacks {', '.join(lacking)}" if lacking else ""
-        yield Finding(
-            Topic.CPU,
-            "cpu",
-            State.WRONG if wrong else State.WARNING,
-            f"it uses its host's CPU ({ours[0]}); that node has {theirs[0]}{less}",
-            "the guest may keep using instructions that the CPU there lacks, and crash",
-            target,
-            vm,
-            _advise_baseline(context, vm),
-            impact=Impact(Effect.HARMS) if wrong else MIGRATION_RISKY,
-            paths=(MigrationPath(target=target),),
+        return
+    if _are_alike(ours, theirs):
+        return
+    if danger := _describe_danger(context, machine, home, target):
+        state, impact, why = State.WRONG, Impact(Effect.HARMS), _MAY_CRASH
+    else:
+        state, impact, why = State.WARNING, MIGRATION_RISKY, _NOT_IDENTICAL
+        if _describe_danger(context, machine, target, home):
+            why += f". Afterwards it may use the new features, so it cannot return to {home} live"
+    yield Finding(
+        Topic.CPU,
+        "cpu",
+        state,
+        f"it uses its host's CPU ({ours}); that node has {theirs}, {danger or _HAS_ALL}",
+        why,
+        target,
+        vm,
+        _advise_baseline(context, vm),
+        impact=impact,
+        paths=(MigrationPath(target=target),),
+    )
+
+
+def _judge_next_moves(
+    context: CheckContext, vm: str, machine: Machine, home: str
+) -> Iterator[Finding]:
+    """Find the migrations that become harmful once the guest has another node's CPU, so that a plan
+    foresees them, such as the return in a rolling reboot."""
+    cpus = _host_cpus(context)
+    hosts = [node for node in context.hosts(vm) if node in cpus]
+    others = [node for node in hosts if home in cpus and not _are_alike(cpus[home], cpus[node])]
+    if not others:
+        return
+    safe_now = [node for node in hosts if not _describe_danger(context, machine, home, node)]
+    for source in others:
+        if unsafe := [n for n in safe_now if _describe_danger(context, machine, source, n)]:
+            yield Finding(
+                Topic.CPU,
+                "cpu",
+                State.WARNING,
+                f"once it runs on {source}, it uses that node's CPU ({cpus[source]}), and cannot "
+                f"safely migrate to {any_of(unsafe)}",
+                "its programs may begin to use features of that CPU, and crash without them",
+                vm=vm,
+                fixes=_advise_baseline(context, vm),
+                impact=Impact(Effect.HARMS),
+                paths=tuple(MigrationPath(source, node) for node in unsafe),
+            )
+
+
+def _are_alike(ours: _HostCpu, theirs: _HostCpu) -> bool:
+    """A libvirt that is older than a CPU gives it the name of an earlier one, so family and model
+    have to match too."""
+    if ours.signature and theirs.signature and ours.signature[:2] != theirs.signature[:2]:
+        return False
+    return (str(ours), ours.features) == (str(theirs), theirs.features)
+
+
+def _describe_danger(
+    context: CheckContext, machine: Machine, source: str, target: str
+) -> str | None:
+    """Say why the CPU of `target` cannot replace that of `source` below a running guest."""
+    ours, theirs = _host_cpus(context)[source], _host_cpus(context)[target]
+    if (ours.arch, ours.vendor) != (theirs.arch, theirs.vendor):
+        return "which is from another vendor"
+    lacking = ours.features - theirs.features
+    if ours.model != theirs.model:
+        output = context.output(target, _host_comparison(ours).name)
+        if output.ok:
+            return None
+        _, has_list, names = output.said.partition("does not provide required features: ")
+        if not has_list:
+            if ours.signature is not None and ours.signature == theirs.signature:
+                return None  # A newer libvirt has a name for this CPU that the older one lacks.
+            return (
+                "and libvirt there has not confirmed that it has every feature that the guest needs"
+            )
+        lacking = frozenset(names.split(", "))
+    used = sorted(lacking.difference(machine.disabled_features))
+    return f"which lacks {some_of(used)}" if used else None
+
+
+@cached_per_context
+def _host_cpus(context: CheckContext) -> Mapping[str, _HostCpu]:
+    """By node, where libvirt has recognized the CPU."""
+    found = {}
+    for node, root in capabilities(context).items():
+        cpu = root.find("host/cpu")
+        if cpu is None or not cpu.findtext("model"):
+            continue
+        signature = None
+        if (numbers := cpu.find("signature")) is not None:
+            signature = tuple(numbers.get(name, "") for name in ("family", "model", "stepping"))
+        found[node] = _HostCpu(
+            cpu.findtext("arch", ""),
+            cpu.findtext("vendor", ""),
+            cpu.findtext("model", ""),
+            frozenset(each.get("name", "") for each in cpu.iterfind("feature")),
+            signature,
         )
-
-
-def _silicon(context: CheckContext, node: str) -> tuple[str, ...] | None:
-    """Vendor, family, model and stepping. libvirt reports them since 6.0."""
-    root = capabilities(context).get(node)
-    found = root.find("host/cpu/signature") if root is not None else None
-    if root is None or found is None:
-        return None
-    numbers = (found.get(name, "") for name in ("family", "model", "stepping"))
-    return (root.findtext("host/cpu/vendor", ""), *numbers)
-
-
-def _host_cpu(context: CheckContext, node: str) -> tuple[str, frozenset[str]] | None:
-    """Vendor and model, and the features that this model does not include."""
-    root = capabilities(context).get(node)
-    cpu = root.find("host/cpu") if root is not None else None
-    if cpu is None:
-        return None
-    name = f"{cpu.findtext('vendor', '')} {cpu.findtext('model', '')}".strip()
-    return name, frozenset(each.get("name", "") for each in cpu.iterfind("feature"))
+    return found
 
 
 CHECK = Check(Topic.CPU, "cpu", judge, further_probes=further_probes)
