@@ -21,8 +21,9 @@ from backends.pacemaker.cib.locations import (
 )
 from backends.pacemaker.cib.shared import read_shared
 from backends.pacemaker.cib.vm_settings import own_operation, read_parameters
+from backends.pacemaker.config.nvpairs import Values
 from backends.pacemaker.config.options import allows_migration
-from backends.pacemaker.config.resolver import ResolvedConfig
+from backends.pacemaker.config.resolver import Primitive, ResolvedConfig
 from backends.pacemaker.dates import Clock
 from backends.pacemaker.releases import Release
 from backends.pacemaker.xml import truth
@@ -176,6 +177,7 @@ def parse_vms(cib: bytes, vms: Collection[str], agents: Agents = KNOWN) -> CibRe
 
 _WRITTEN = ("stop", "migrate_to", "migrate_from")
 _OPERATIONS = ("start", *_WRITTEN)
+_COUNTS = ("clone-max", "promoted-max", "master-max")
 
 
 def _resources(
@@ -190,7 +192,7 @@ def _resources(
             id=primitive.id,
             agent=agent,
             parameters=dict(read_parameters(primitive, given, agents)) if is_vm else given,
-            meta=primitive.meta(),
+            meta=_read_meta(primitive),
             domain=agents.domain_name(agent, given) if is_vm else None,
             utilization=primitive.utilization(),
             operations={
@@ -211,6 +213,17 @@ def _resources(
             is_own_agent=is_vm,
             is_monitored=primitive.is_monitored(),
         )
+
+
+def _read_meta(primitive: Primitive) -> Values:
+    """Pacemaker reads the numbers of instances from the clone, and ignores the primitive's."""
+    meta = primitive.meta()
+    if primitive.clone is None or not any(name in meta for name in _COUNTS):
+        return meta
+    of_clone = primitive.clone_meta()
+    others = {name: value for name, value in meta.items() if name not in _COUNTS}
+    counts = {name: of_clone[name] for name in _COUNTS if name in of_clone}
+    return Values(others | counts, meta.unsure)
 
 
 def _attributes(element: etree._Element | None) -> dict[str, str]:

@@ -41,6 +41,7 @@ OF_THE_HOST = (
     "corosync-qdevice",
     "corosync-qnetd",
     "debian-archive-keyring",
+    "drbd-utils",
     "gcc",
     "iptables",
     "libc6-dev",
@@ -49,8 +50,8 @@ OF_THE_HOST = (
     "pcs",
     "virtinst",
 )
-"""What this machine needs besides: for a quorum device, guests, one-time codes, other releases, and
-a colleague's commands."""
+"""What this machine needs besides: for a quorum device, guests, one-time codes, other releases, a
+colleague's commands, and LINBIT's agents."""
 
 REACH = ("Acquire::http", "Acquire::https", "Acquire::ftp", "Acquire::Check-Date")
 NO_RECOMMENDS = 'APT::Install-Recommends "false";'

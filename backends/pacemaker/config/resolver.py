@@ -177,6 +177,13 @@ class Primitive:
     def meta(self) -> Values:
         return self._meta(self.whole, self.source, self.parents).values
 
+    def clone_meta(self) -> Values:
+        """The meta attributes of its clone; none if it is not cloned."""
+        if self.clone is None:
+            return Values()
+        clone = self.parents[-1]
+        return self._meta(clone, self.configured.source_of(clone), []).values
+
     def own_meta(self) -> Values:
         """The meta attributes that are set on the resource itself, not on its template, its group
         or the defaults."""

@@ -11,6 +11,7 @@ from msgspec import Struct
 from backends.doctor.checks.storage import drbd_fixes
 from backends.doctor.checks.storage import drbd_status as answers
 from backends.doctor.checks.storage.disks import Storage, managed_mounts
+from backends.doctor.checks.storage.drbd_clones import Clone, find_clone, list_managing
 from backends.doctor.checks.storage.drbd_config import Configured, View, in_force, parse_configured
 from backends.doctor.checks.storage.drbd_replicas import count_replicas
 from backends.doctor.checks.storage.drbd_status import Net, Resource, peer_behind, stale_volumes
@@ -19,7 +20,6 @@ from backends.doctor.checks.storage.kind import Kind, Question
 from backends.doctor.checks.storage.paths import PathInfo, own_file_system
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import HOSTNAME, host_names
-from backends.doctor.resources import Resource as CibResource
 from backends.model.commands.resource_commands import set_meta
 from backends.model.errors import BadAnswer
 from backends.model.findings import (
@@ -67,8 +67,7 @@ SHOW = Probe(
 PROC = Probe("storage drbd proc", "cat /proc/drbd", needs=_LOADED)
 CONFIGURED = Probe("storage drbd config", "drbdadm dump-xml", needs=_LOADED)
 
-_AGENTS = ("ocf:linbit:drbd", "ocf:heartbeat:drbd")
-
+_REFUSED = Impact(Effect.RISKY, now=Now.AT_RISK)
 _RESYNCING = Impact(Effect.RISKY, now=Now.AT_RISK)
 _UNUSABLE = Impact(Effect.SENDING_FAILS, Start.FAILS, now=Now.AT_RISK)
 _DIVERGED = Impact(
@@ -100,12 +99,13 @@ class _Use(Struct, frozen=True):
     """Its type. A second primary would allow a second mount, which destroys it."""
     sets: Mapping[str, ReplicaSet]
     """By node."""
+    clone: Clone | None = None
 
 
 def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
     for minor, use in _uses(context, storage).items():
         name = next((view.resource.name for view in use.views.values()), "")
-        findings = list(_of_pacemaker(context, name, use))
+        findings = list(_of_clone(context, use.clone, use)) if use.clone else []
         for node in filter(context.answered, context.nodes):
             if node in use.views:
                 findings += _of_view(context, node, use)
@@ -159,8 +159,15 @@ def _uses(context: CheckContext, storage: Storage) -> dict[int, _Use]:
     for minor, vms in users.items():
         sides = {node: each[minor] for node, each in devices.items() if minor in each}
         name = next((view.resource.name for view in sides.values()), "")
-        sets = count_replicas(sides, nodes, tuple(vms), is_managed=bool(_managing(context, name)))
-        uses[minor] = _Use(sides, tuple(vms), local.get(name), {each.node: each for each in sets})
+        is_managed = bool(list_managing(context, name))
+        sets = count_replicas(sides, nodes, tuple(vms), is_managed=is_managed)
+        uses[minor] = _Use(
+            views=sides,
+            vms=tuple(vms),
+            local_filesystem=local.get(name),
+            sets={each.node: each for each in sets},
+            clone=find_clone(context, name, sides.values()),
+        )
     return uses
 
 
@@ -365,6 +372,10 @@ def _of_primaries(context: CheckContext, view: View, use: _Use) -> Iterator[Find
     adjust = drbd_fixes.allow_two_primaries(view)
     opened = _agent_allows_two_primaries(context, use.vms)
     both = "during a migration both nodes have its disk open: DRBD must let both be primary"
+    needs_c = "with two primaries, a write must be on both nodes before it is complete: protocol C"
+    if use.clone and use.clone.why_one_primary:
+        both, adjust = _explain_one_primary(context, use.clone, use)
+        needs_c = both
     if net.two_primaries is None and not opened:
         yield _finding(
             State.UNKNOWN,
@@ -377,9 +388,8 @@ def _of_primaries(context: CheckContext, view: View, use: _Use) -> Iterator[Find
             State.WRONG, "allow-two-primaries is off", both, *adjust, impact=MIGRATION_FAILS
         )
     if net.protocol not in (None, "C"):
-        why = "with two primaries, a write must be on both nodes before it is complete: protocol C"
         yield _finding(
-            State.WRONG, f"protocol {net.protocol}", why, *adjust, impact=MIGRATION_FAILS
+            State.WRONG, f"protocol {net.protocol}", needs_c, *adjust, impact=MIGRATION_FAILS
         )
 
 
@@ -389,7 +399,11 @@ def _of_protection(view: View, use: _Use) -> Iterator[Finding]:
         why = (
             f"a second mount destroys the {use.local_filesystem} on it: remove allow-two-primaries"
         )
-        yield _finding(State.WARNING, "two primaries are allowed", why, impact=UNPROTECTED)
+        first: tuple[Fix, ...] = ()
+        if use.clone and use.clone.primaries > 1:
+            why += ", but only after promoted-max is 1, or DRBD stops on every node"
+            first = drbd_fixes.promote_one(use.clone)
+        yield _finding(State.WARNING, "two primaries are allowed", why, *first, impact=UNPROTECTED)
     if net.fencing == "dont-care" and net.quorum in (None, "1"):
         why = "a lost connection may cause a split brain unless the peer is fenced"
         yield _finding(
@@ -491,7 +505,7 @@ def _of_peer(context: CheckContext, node: str, peer: answers.Peer, use: _Use) ->
             seen, passes, code = f"{seen}: a split brain", False, Code.SPLIT_BRAIN
             why = "both sides count as current: the changes of one have to be discarded"
             in_use = {vm.node for vm, _ in context.vms if vm.id in use.vms}
-            managing = _managing(context, resource.name)
+            managing = list_managing(context, resource.name)
             advice = drbd_fixes.resolve_split_brain(sides, in_use, next(iter(managing), None))
         yield _finding(
             State.WRONG,
@@ -546,29 +560,46 @@ def _is_split_brain(sides: Mapping[str, View]) -> bool:
     return len(sides) == 2 and (gave_up or all(each.role == "Primary" for each in resources))
 
 
-def _managing(context: CheckContext, name: str) -> list[CibResource]:
-    resources = context.configuration.of_agent(*_AGENTS)
-    return [each for each in resources if each.parameters.get("drbd_resource") == name]
-
-
-def _of_pacemaker(context: CheckContext, name: str, use: _Use) -> Iterator[Finding]:
+def _of_clone(context: CheckContext, clone: Clone, use: _Use) -> Iterator[Finding]:
+    if clone.is_linbit and clone.primaries > 1:
+        yield from _of_refused_settings(clone, use)
+    if clone.primaries != 1 or use.local_filesystem:
+        return
+    why = "Pacemaker keeps DRBD primary on one node: the guest cannot open it on another"
+    advice = drbd_fixes.promote_two(clone, use.views.values())
+    if clone.why_one_primary:
+        why, advice = _explain_one_primary(context, clone, use)
+    # DRBD 9 becomes primary automatically when the device is opened.
     auto_promotes = all(view.series == "9" for view in use.views.values())
-    for resource in _managing(context, name):
-        if resource.clone and resource.promoted_max == "1" and not use.local_filesystem:
-            yield Finding(
-                Topic.STORAGE,
-                "drbd",
-                State.WRONG,
-                f"{resource.clone}: promoted-max is 1",
-                "Pacemaker keeps DRBD primary on one node: the guest cannot open it on another",
-                fixes=(
-                    drbd_fixes.TWO_PRIMARIES,
-                    Fix(("# first allow two primaries in DRBD on every node, or promotion fails",)),
-                    Fix((str(set_meta(resource.clone, "promoted-max", "2")),)),
-                ),
-                # DRBD 9 becomes primary automatically when the device is opened.
-                impact=MIGRATION_RISKY if auto_promotes else MIGRATION_FAILS,
-            )
+    impact = MIGRATION_RISKY if auto_promotes else MIGRATION_FAILS
+    yield _finding(State.WRONG, f"{clone.id}: promoted-max is 1", why, *advice, impact=impact)
+
+
+def _explain_one_primary(
+    context: CheckContext, clone: Clone, use: _Use
+) -> tuple[str, tuple[Fix, ...]]:
+    """Return the reason and the advice for a clone that can have no second primary."""
+    why = f"{clone.why_one_primary}, so its guests cannot migrate live under this agent"
+    live = [vm.id for vm, resource in context.vms if vm.id in use.vms and resource.allow_migrate]
+    return why, drbd_fixes.forbid_migration(live)
+
+
+def _of_refused_settings(clone: Clone, use: _Use) -> Iterator[Finding]:
+    """Find a second primary that the agent will refuse when it next starts or promotes DRBD."""
+    unwritten = [node for node, view in use.views.items() if view.lacks_two_primaries_in_file]
+    refusal, advice = clone.why_refused(clone.primaries), drbd_fixes.promote_one(clone)
+    if refusal is None and not unwritten:
+        return
+    if refusal is None:
+        view = use.views[unwritten[0]]
+        refusal = f"the agent needs allow-two-primaries in {view.file} on {all_of(unwritten)}"
+        if not use.local_filesystem:
+            advice = drbd_fixes.allow_two_primaries(view)
+    elif clone.primaries == 2 and clone.why_one_primary is None:
+        advice = drbd_fixes.limit_to_pair(clone)
+    seen = f"{clone.id}: promoted-max is {clone.primaries}"
+    why = f"{refusal}. At its next start or promotion, Pacemaker would stop DRBD on every node"
+    yield _finding(State.WRONG, seen, why, *advice, impact=_REFUSED)
 
 
 def _places(storage: Storage, node: str, minor: int) -> Iterator[PathInfo]:

@@ -42,6 +42,11 @@ class View(Struct, frozen=True):
         """Whether LINSTOR writes its file, and would overwrite any change."""
         return self.file.startswith("/var/lib/linstor")
 
+    @property
+    def lacks_two_primaries_in_file(self) -> bool:
+        """Whether its file is known not to allow two primaries."""
+        return self.configured is not None and self.configured.two_primaries is False
+
 
 def parse_configured(text: str) -> tuple[Configured, ...]:
     """Parse `drbdadm dump-xml`. Options that are not set have DRBD's defaults. Raises `BadAnswer`.

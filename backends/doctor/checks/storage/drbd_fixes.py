@@ -5,10 +5,12 @@ from __future__ import annotations
 import shlex
 from collections.abc import Collection, Mapping
 
+from backends.doctor.checks.storage.drbd_clones import Clone
 from backends.doctor.checks.storage.drbd_config import View
 from backends.doctor.checks.storage.drbd_status import Peer
 from backends.doctor.checks.storage.fixes import probe_again
 from backends.doctor.resources import Resource
+from backends.model.commands.resource_commands import set_meta
 from backends.model.findings import Fix
 
 TWO_PRIMARIES = Fix(
@@ -28,6 +30,35 @@ def allow_two_primaries(view: View) -> tuple[Fix, ...]:
     file = view.configured
     is_written = file and file.two_primaries and file.protocol == "C"
     return TWO_PRIMARIES, *_adjust(view, () if is_written else lines)
+
+
+def promote_two(clone: Clone, views: Collection[View]) -> tuple[Fix, ...]:
+    """The agent looks for allow-two-primaries in DRBD's files, whatever is in force."""
+    unwritten = [each for each in views if each.lacks_two_primaries_in_file]
+    first = "# first allow two primaries in DRBD's file on every node, or DRBD stops on all of them"
+    return (
+        *(allow_two_primaries(unwritten[0]) if unwritten else (TWO_PRIMARIES,)),
+        Fix((first,)),
+        *(limit_to_pair(clone) if clone.needs_clone_max else ()),
+        _set_meta(clone.id, "promoted-max", "2"),
+    )
+
+
+def promote_one(clone: Clone) -> tuple[Fix, ...]:
+    price = "# Pacemaker then keeps one primary, and restarts the guests of the other nodes"
+    return Fix((price,)), _set_meta(clone.id, "promoted-max", "1")
+
+
+def limit_to_pair(clone: Clone) -> tuple[Fix, ...]:
+    return (_set_meta(clone.id, "clone-max", "2"),)
+
+
+def forbid_migration(vms: Collection[str]) -> tuple[Fix, ...]:
+    return tuple(_set_meta(vm, "allow-migrate", "false") for vm in vms)
+
+
+def _set_meta(resource: str, name: str, value: str) -> Fix:
+    return Fix((str(set_meta(resource, name, value)),))
 
 
 def enable_fencing(view: View) -> tuple[Fix, ...]:

@@ -53,6 +53,8 @@ every active volume as `active exclusively`: LVM 2.03 always, 2.02 in groups tha
 _PROBES = (GROUPS, SHARED, VOLUMES, LOCKS)
 
 _ACTIVATE = "ocf:heartbeat:LVM-activate"
+_SHARED_MODE = "vg_access_mode=lvmlockd activation_mode=shared"
+"""The agent refuses a `vg_access_mode` that does not match the group's lock type."""
 _Users = dict[tuple[str, str], list[str]]
 """The VMs on each logical volume, by (group, volume)."""
 
@@ -271,9 +273,10 @@ def _exclusively_active(context: CheckContext, node: str, volume: Volume, group:
     name = shlex.quote(f"{volume.vg_name}/{volume.lv_name}")
     agents = (each.parameters for each in context.configuration.of_agent(_ACTIVATE))
     modes = {each.get("activation_mode") for each in agents if each.get("vgname") == group.name}
-    is_lasting = group.shared and modes != {"shared"}
+    # LVM-activate refuses vg_access_mode=lvmlockd for a group with the lock type sanlock.
+    is_lasting = group.shared and group.lock_type != "sanlock" and modes != {"shared"}
     lasting = (
-        "# to make it last, clone its LVM-activate resource, with activation_mode=shared;",
+        f"# to make it last, clone its LVM-activate resource, with {_SHARED_MODE};",
         "# that restarts every VM that depends on it, and rules out LVM snapshots",
     )
     return Finding(
@@ -309,7 +312,7 @@ def _unguarded(name: str) -> Finding:
                     f"vgchange --lock-type dlm {group}",
                 )
             ),
-            Fix(("# then activate it by a clone of LVM-activate, with activation_mode=shared",)),
+            Fix((f"# then activate it by a clone of LVM-activate, with {_SHARED_MODE}",)),
         ),
         impact=UNPROTECTED,
     )
