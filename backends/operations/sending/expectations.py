@@ -167,7 +167,7 @@ class Expectations:
         if not places:
             return {}
         cib = read_shared(await run.backend.general_configuration()).root
-        missing = list_missing_attributes(cib, sorted(places))
+        missing = list_missing_attributes(cib, sorted(places), places - self._starting)
         if missing:
             delay_s = read_delay_s(cib, {resource for resource, _ in missing})
             self._delay_s = max(self._delay_s, delay_s or 0.0)

@@ -177,6 +177,24 @@ async def test_an_attribute_comes_and_goes_with_its_agent(
     assert await stopped_by(tools, data, node_commands.delete_standby("bravo")) == {"db"}
 
 
+@pytest.mark.parametrize("prefix", [None, "score"])
+async def test_a_vm_follows_the_scores_of_drbd_attr_which_outlast_its_stop(
+    tools: Tools, prefix: str | None
+) -> None:
+    names = [f"{prefix or 'drbd-promotion-score'}-{each}" for each in ("system", "data")]
+    resources = clone("drbd-attr", prefix and {"attr_name_prefix": prefix}) + vm("db")
+    rules = "".join(
+        f'<rsc_location id="{name}" rsc="db"><rule id="{name}-rule" score="-INFINITY">'
+        f'<expression id="{name}-test" attribute="{name}" operation="not_defined"/>'
+        "</rule></rsc_location>"
+        for name in names
+    )
+    scores = dict.fromkeys(names, "10101")
+    data = at_rest(tools, resources, rules + prefers("db", "bravo"), scores, standby=["bravo"])
+    assert await stopped_by(tools, data, node_commands.delete_standby("bravo")) == {"db"}
+    assert (await predict(tools, data, ChangeKind.STOP, "one")).stopped == ()
+
+
 async def test_a_vm_follows_the_promotion_that_a_start_leads_to(tools: Tools) -> None:
     resources = clone("Stateful", promotable="true", **{"promoted-max": "2"}) + vm("db")
     rules = together("db", "all", 'with-rsc-role="Promoted"') + prefers("db", "bravo")

@@ -112,6 +112,27 @@ async def test_it_waits_for_pingd_even_if_no_vm_returns(backend, journal):
     assert 20 <= time.monotonic() - began < 30
 
 
+def set_on_charlie(backend, number, values):
+    pairs = cibs.nvpairs("instance_attributes", f"status-{number}", values)
+    section = f'<transient_attributes id="3-{number}">{pairs}</transient_attributes>'
+    backend.configure("../status/node_state[@uname='charlie']", section)
+
+
+@pytest.mark.parametrize("arriving", [("web", "db"), ("web",)], ids=["both", "one is not there"])
+async def test_it_waits_for_the_dampened_scores_of_drbd_attr(backend, journal, arriving):
+    add_clone(backend, "drbd-attr", START, attr_name_prefix="score", dampening_delay="60")
+    for name in ("web", "db"):
+        rule = RULE.replace("online", f"on-{name}").replace("pingd", f"score-{name}")
+        backend.configure("constraints", rule)
+    scores = {f"score-{name}": "10101" for name in arriving}
+    began = time.monotonic()
+    later(0, lambda: set_on_charlie(backend, 1, {"score": "(re)init completed at 12:00"}))
+    later(60, lambda: set_on_charlie(backend, 2, scores))
+    reports = await carry_out(end_standby, backend, "charlie", journal)
+    assert 60 <= time.monotonic() - began < 70
+    assert "waiting for agent to set score-web on charlie" in list_steps(backend, reports)
+
+
 async def test_it_waits_for_a_promotion_and_the_migration_after_it(backend, journal):
     meta = {"promotable": "true"}
     state = add_clone(backend, "Stateful", START, PROMOTE, going_home(backend), meta=meta)
