@@ -355,7 +355,11 @@ class Backend(ABC):
                         return cluster
         reason = f"it did not respond within {within_s:g} s"
         nodes = tuple(_with_reason(node, reason) for node in self.cluster.nodes)
-        return replace(self.cluster, nodes=nodes, awaits_names=False)
+        records = tuple(
+            replace(each, life=Life.UNKNOWN) if each.life is Life.NOT_ASKED else each
+            for each in self.cluster.records
+        )
+        return replace(self.cluster, nodes=nodes, records=records, awaits_names=False)
 
     async def with_domains(self) -> Cluster:
         """The state once the names of the VMs' domains and the signs of life of other operations

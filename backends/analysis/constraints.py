@@ -29,7 +29,7 @@ NOT_INSTALLED_RC = 5
 
 def why_on_purpose(vm: VM, constraint: Constraint) -> str | None:
     """Why this constraint seems to be deliberate; `None` if nothing suggests it."""
-    if constraint.expires is not None or constraint.node is None:
+    if constraint.expires is not None or constraint.node is None or constraint in vm.move_bans:
         return None
     if vm.agent == SEAPATH:
         return "SEAPATH keeps its placement in such constraints"
@@ -46,7 +46,7 @@ def _why_kept_from(vm: VM, node: str) -> str | None:
         return None
     if any(op.node == node and op.rc == NOT_INSTALLED_RC for op in vm.history):
         return "its agent is not installed there"
-    bans = (c for c in vm.constraints if c.kind is ConstraintKind.BAN and c.node is not None)
+    bans = (c for c in vm.constraints if c.kind is ConstraintKind.BAN and c not in vm.move_bans)
     never = [c for c in bans if c.expires is None and _was_never_on(vm, c.node or "")]
     several = "the VM is banned from several nodes, and a move leaves at most one ban"
     return several if len(never) > 1 else None
@@ -68,15 +68,45 @@ def left_over(vm: VM) -> tuple[Constraint, ...]:
     return tuple(c for c in vm.constraints if why_on_purpose(vm, c) is None and not c.node_left)
 
 
+def is_under_way(cluster: Cluster, record: Record) -> bool:
+    """Whether the operation of this record can be expected to revert it."""
+    if record.life is not Life.NOT_ASKED:
+        return record.life is Life.RUNNING
+    if cluster.is_live:
+        return True  # Its heartbeat is being read, and the next state tells.
+    # The past and a report have no heartbeats, so only a migration speaks for the operation.
+    own = (each.cause for each in cluster.records if each.run == record.run)
+    return any(map(cluster.migration, own))
+
+
 def still_moved(cluster: Cluster) -> frozenset[str]:
     """The VMs whose preference an operation has set that still runs, and will remove it."""
-    running = (Life.RUNNING, Life.NOT_ASKED)
-    return frozenset(r.resource for r in cluster.records if r.prefers and r.life in running)
+    return frozenset(r.resource for r in cluster.records if r.prefers and is_under_way(cluster, r))
 
 
-def without_preference(vm: VM) -> VM:
-    """How one of these is shown: that constraint is no leftover."""
-    return replace(vm, constraints=tuple(c for c in vm.constraints if c.kind is ConstraintKind.BAN))
+def with_left_bans(cluster: Cluster, vm: VM) -> VM:
+    """Return the VM with the bans of a move among its constraints, unless that move is under way.
+    Nobody is going to lift them, so they matter as much as anybody else's."""
+    if not vm.move_bans:
+        return vm
+    moves = [each for each in cluster.records if each.resource == vm.id and each.bans]
+    if any(is_under_way(cluster, each) for each in moves):
+        return vm
+    if not moves and cluster.migration(vm.id) is not None:
+        return vm  # A move that needs no safeguard has no record, so only its migration tells.
+    return replace(vm, constraints=tuple(dict.fromkeys((*vm.constraints, *vm.move_bans))))
+
+
+def list_shown_vms(cluster: Cluster) -> tuple[VM, ...]:
+    """Return the VMs with all their constraints, except those of moves that are under way."""
+    moved = still_moved(cluster)
+    shown = []
+    for vm in cluster.vms:
+        if vm.id in moved:
+            bans = tuple(each for each in vm.constraints if each.kind is ConstraintKind.BAN)
+            vm = replace(vm, constraints=bans)
+        shown.append(with_left_bans(cluster, vm))
+    return tuple(shown)
 
 
 def deliberate_bans(vm: VM) -> dict[str, Constraint]:
@@ -192,6 +222,11 @@ def plan_unbanning(cluster: Cluster, vm: VM, target: str) -> list[Command]:
     return unbanning(constraint_commands.ban_id(vm.id, node) for node in nodes)
 
 
+def lifting_move_bans(vm: VM) -> list[Command]:
+    """Return the edits that remove the bans which a move has set on the VM."""
+    return unbanning(ban.id for ban in vm.move_bans)
+
+
 def unbanning(ids: Iterable[str]) -> list[Command]:
     """Return the edits that remove these bans."""
     return [edit_marks.permanent(constraint_commands.delete_constraint(each)) for each in ids]
@@ -243,7 +278,7 @@ def clearing_own(
     for each in vm.constraints:
         is_of_move = (each.kind, each.node, each.expires) == (ConstraintKind.PREFER, target, None)
         is_restored = each == preference and _find_move(cluster, each) is None
-        if each in removed or each.id in vm.move_bans or (is_of_move and not is_restored):
+        if each in removed or each in vm.move_bans or (is_of_move and not is_restored):
             edits.append(_clear(cluster, vm, each, removed, preference))
     if of_group := find_group_move(cluster, vm, target):
         edits.append(_clear(cluster, as_group(vm), of_group, removed))

@@ -353,9 +353,9 @@ class VM(msgspec.Struct, frozen=True):
     """Whether a move has to lower its stickiness, which is INFINITY."""
     site_preferences: tuple[SitePreference, ...] = ()
     """A move to another node has to ban it from these nodes."""
-    move_bans: tuple[str, ...] = ()
-    """The ids of such bans. They count as part of its `cli-prefer` constraint, and are among
-    `constraints` only if somebody has removed that."""
+    move_bans: tuple[Constraint, ...] = ()
+    """Such bans. An operation lifts them with its `cli-prefer` constraint, so they are among
+    `constraints` only if somebody has removed that. To show a VM, use `with_left_bans`."""
     pause_reason: PauseReason | None = None
     """Set only while its state is `PAUSED`."""
     ran_before_pause: bool = False

@@ -11,6 +11,7 @@ from enum import StrEnum
 from msgspec import Struct
 
 MAINTENANCE = "maintenance"
+ALLOW_MIGRATE = "allow-migrate"
 SIGN_EVERY_S = 5.0
 """How often a running operation gives a sign of life."""
 ABANDONED_AFTER_S = 20.0
@@ -80,6 +81,8 @@ class Record(Struct, frozen=True):
     """The node that the operation is emptying. The scheduler's inputs keep this for a failback."""
     displaced: Displaced | None = None
     """The preference that is put back in place of the constraint of its move."""
+    bans: tuple[str, ...] = ()
+    """The ids of the bans of its move. They are not stored in the record, but end with it."""
 
     @property
     def key(self) -> tuple[str, str]:
@@ -93,6 +96,11 @@ class Record(Struct, frozen=True):
     @property
     def maintenance(self) -> Setting | None:
         return next((each for each in self.settings if each.name == MAINTENANCE), None)
+
+    @property
+    def forbids_migration(self) -> bool:
+        """Whether it makes Pacemaker restart the VM wherever that moves."""
+        return any(each.name == ALLOW_MIGRATE for each in self.settings)
 
     @property
     def is_of_release(self) -> bool:
@@ -133,4 +141,5 @@ def describe_settings(record: Record) -> str:
     constraint = f"the constraint for {record.prefers}" if record.prefers else ""
     if record.displaced is not None:
         constraint += f" in place of the one for {record.displaced.node or 'other nodes'}"
-    return ", ".join(dict.fromkeys(filter(None, (*words, constraint)))) or "its record"
+    bans = (f"the ban {name}" for name in record.bans)
+    return ", ".join(dict.fromkeys(filter(None, (*words, constraint, *bans)))) or "its record"

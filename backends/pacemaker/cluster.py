@@ -352,7 +352,7 @@ def _build_vm(
         stickiness=vm.stickiness,
         is_stuck=vm.group is None and vm.stickiness >= INFINITY,
         site_preferences=cib.obstacles.site_preferences.get(vm.id, ()),
-        move_bans=cib.obstacles.move_bans.get(vm.id, ()),
+        move_bans=tuple(ban for ban in cib.move_bans if ban.vm == vm.id),
         obstacles=(
             *cib.obstacles.of(vm.id, places),
             *_find_stickiness_obstacles(vm, node, states),

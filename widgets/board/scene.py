@@ -8,7 +8,7 @@ from typing import TypeAlias
 
 from msgspec import Struct, field
 
-from backends.analysis.constraints import still_moved, without_preference
+from backends.analysis.constraints import list_shown_vms
 from backends.analysis.health.problems import Assessment, Grade
 from backends.analysis.moves.forecast import Forecast
 from backends.analysis.moves.mobility import UNKNOWN, Mobility
@@ -154,7 +154,7 @@ def _sort_into_columns(
     cards_on: dict[str | None, list[Placed]] = {node.name: [] for node in cluster.nodes}
     cards_on[None] = []
     totals = dict.fromkeys(cards_on, 0)
-    vms = _hide_preferences_of_moves(cluster)
+    vms = list_shown_vms(cluster)
     for place in natural_order(tuple([vm.id for vm in vms])):
         vm = vms[place]
         home = vm.node if vm.node in cards_on else None
@@ -167,14 +167,6 @@ def _sort_into_columns(
             cards_on[migration.target].append((vm, migration))
     cards_on[None].sort(key=_needs_attention, reverse=True)
     return cards_on, totals
-
-
-def _hide_preferences_of_moves(cluster: Cluster) -> tuple[VM, ...]:
-    """Return the VMs without the preferences of moves that are still under way."""
-    moved = still_moved(cluster)
-    if not moved:
-        return cluster.vms
-    return tuple([without_preference(vm) if vm.id in moved else vm for vm in cluster.vms])
 
 
 def _needs_attention(placed: Placed) -> bool:

@@ -13,8 +13,7 @@ from backends.analysis.constraints import (
     SEAPATH,
     is_in_force,
     left_over,
-    still_moved,
-    without_preference,
+    list_shown_vms,
 )
 from backends.analysis.health.advice import advise_on_finding, judge_mobility
 from backends.analysis.health.causes import (
@@ -130,10 +129,11 @@ class HealthAssessor:
         """`only_numbers`: only loads and the progress of copies differ from the last state."""
         faults = {node.name: _fault_of(cluster, node) for node in cluster.nodes}
         if not only_numbers or not _is_same_for_vms(known, self._of_resources[0]):
-            problems = chain.from_iterable(self._resources(cluster, known, faults))
+            vms = list_shown_vms(cluster)
+            problems = chain.from_iterable(self._resources(cluster, vms, known, faults))
             self._of_resources = (
                 known,
-                (*problems, *confined_by_bans(cluster, cluster.vms), *_of_unidentified(cluster)),
+                (*problems, *confined_by_bans(cluster, vms), *_of_unidentified(cluster)),
             )
         found = list(self._all(cluster, known, faults))
         power = observe_power(cluster, self._health.power)
@@ -146,15 +146,13 @@ class HealthAssessor:
         return self._health
 
     def _resources(
-        self, cluster: Cluster, known: HealthInputs, faults: Mapping[str, str]
+        self, cluster: Cluster, vms: Iterable[VM], known: HealthInputs, faults: Mapping[str, str]
     ) -> Iterator[_Problems]:
         if cluster.limitation:
             return
         failures = _by_resource(cluster.failures)
         before, self._vms = self._vms, {}
-        moved = still_moved(cluster)
-        for vm in cluster.vms:
-            vm = without_preference(vm) if vm.id in moved else vm
+        for vm in vms:
             mobility, fault = known.mobilities.get(vm.id), faults.get(vm.node or "", "")
             own, last = failures.pop(vm.id, ()), before.get(vm.id)
             texts = tuple(failure_text(each, known.errors) for each in own) if own else ()

@@ -6,6 +6,7 @@ import shlex
 from collections.abc import Iterator
 from datetime import datetime
 
+from backends.analysis.constraints import is_under_way
 from backends.analysis.health.problems import Grade, Problem, ProblemKind, Step
 from backends.model.cluster import Cluster
 from backends.model.cluster_shell import in_shell
@@ -42,11 +43,24 @@ def describe_cost(record: Record) -> str:
         return (
             f"the settings behind this record may keep Pacemaker from restarting {record.resource}"
         )
+    costs = "; ".join(_list_costs(record))
+    return costs or "this was meant to last only until that operation ended"
+
+
+def _list_costs(record: Record) -> Iterator[str]:
+    name = record.resource
+    values = {each.name: each.value.casefold() for each in record.settings}
     if record.maintenance is not None:
-        return f"Pacemaker neither monitors nor restarts {record.resource}"
-    if any(each.name == "on-fail" for each in record.settings):
-        return f"if a migration fails, Pacemaker will not restart {record.resource}"
-    return "this was meant to last only until that operation ended"
+        yield f"Pacemaker neither monitors nor restarts {name}"
+        return  # Nothing else has an effect meanwhile.
+    if values.get("target-role") == "stopped":
+        yield f"Pacemaker keeps {name} stopped"
+    if record.bans:
+        yield f"{name} cannot fail over to a node from which it is banned"
+    if record.forbids_migration:
+        yield f"Pacemaker reboots {name} whenever it moves it"
+    if "on-fail" in values:
+        yield f"if a migration fails, Pacemaker will not restart {name}"
 
 
 def advise_on_record(cluster: Cluster, record: Record) -> Step:
@@ -100,7 +114,7 @@ def require_readable(cluster: Cluster, resource: str) -> None:
 
 def list_leftovers(cluster: Cluster) -> list[Record]:
     """Return the records whose operation is not known to run."""
-    return [each for each in cluster.records if each.life in (Life.ABANDONED, Life.UNKNOWN)]
+    return [each for each in cluster.records if not is_under_way(cluster, each)]
 
 
 def judge_leftovers(cluster: Cluster) -> Iterator[Problem]:

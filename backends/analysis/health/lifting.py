@@ -8,10 +8,12 @@ from __future__ import annotations
 import shlex
 from collections.abc import Sequence
 
+from backends.analysis.health.leftovers import advise_on_record
 from backends.analysis.health.problems import Step
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
 from backends.model.cluster_shell import in_shell
 from backends.model.commands.constraint_commands import delete_constraint
+from backends.model.replace import replace
 
 
 def advise_on_constraint(cluster: Cluster, constraint: Constraint) -> str:
@@ -31,14 +33,20 @@ def advise_on_bans(
     if clear_fits and len(bans) > 1:
         proviso = ", unless they are intentional" if may_be_intended else ""
         return (Step(f"remove its bans{proviso}", shlex.join(("vmferry", "clear", vm.id)), "c"),)
-    proviso = ", unless it is intentional" if may_be_intended else ""
+    abandoned = {name: r for r in cluster.records if r.is_abandoned for name in r.bans}
     steps = []
     for ban in bans:
+        if record := abandoned.get(ban.id):
+            text = "revert the abandoned move, which has left that ban"
+            steps.append(replace(advise_on_record(cluster, record), text=text))
+            continue
+        is_doubtful = may_be_intended and ban not in vm.move_bans
+        proviso = ", unless it is intentional" if is_doubtful else ""
         whose = "its ban" if ban.vm == vm.id else f"the ban of {ban.vm}"
         command = advise_on_constraint(cluster, ban)
         key = "c" if clear_fits else None
         steps.append(Step(f"remove {whose} from {ban.node}{proviso}", command, key))
-    return tuple(steps)
+    return tuple(dict.fromkeys(steps))
 
 
 def advise_on_move_constraint(cluster: Cluster, name: str) -> str:

@@ -186,12 +186,16 @@ class _Configurations(Struct, frozen=True):
         verb, kind = ("banned from", "ban") if ban else ("told to run on", "prefer")
         severity = Severity.WARNING if ban else Severity.NEUTRAL
         text = f"{constraint.vm} was {verb} {constraint.node} ({constraint.id})"
-        part, vm, node = _constraint(constraint.id), constraint.vm, constraint.node
+        parts, vm, node = [_constraint(constraint.id)], constraint.vm, constraint.node
+        for each in self.after.cib.move_bans:
+            if each.vm == vm and not ban:
+                text += f", and banned from {each.node} for that move ({each.id})"
+                parts.append(_constraint(each.id))
         moved = [(r.resource, r.prefers) for r in self.after.cib.records if r.prefers]
         displaced = [(r.resource, r.displaced.node) for r in self.before.cib.records if r.displaced]
         return self.change(
             text,
-            part,
+            *parts,
             kind=kind,
             severity=severity,
             vm=vm,

@@ -85,7 +85,7 @@ def what_ifs(
     if case.was_alive:
         yield from _of_the_living(vm, chain, slowest_s)
         yield from _with_other_settings(case.decisive)
-    left = tuple(each for each in case.decisive.cib.constraints if each.vm == case.vm)
+    left = tuple(each for each in case.decisive.cib.all_constraints if each.vm == case.vm)
     if left:
         names = ", ".join(each.id for each in left)
         yield Counterfactual(

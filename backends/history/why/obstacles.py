@@ -40,7 +40,7 @@ def barriers(vm: str, then: TransitionInput) -> tuple[Obstacle, ...]:
     ]
     found += [
         Obstacle(each.node, f"{each.id} bans it from there")
-        for each in then.cib.constraints
+        for each in then.cib.all_constraints
         if each.vm == vm and each.kind is ConstraintKind.BAN and each.node is not None
         if not has_expired(each, then.at)
     ]
@@ -147,7 +147,7 @@ def _find_remaining_constraints(
     """Yield the bans and preferences of the VM, and of the VMs whose moves are among the causes."""
     moved = [each.vm for each in chain if each.kind in ("ban", "prefer") and each.vm]
     for name in dict.fromkeys([vm, *moved]):
-        left = [each.id for each in newest.cib.constraints if each.vm == name]
+        left = [each.id for each in newest.cib.all_constraints if each.vm == name]
         if not left:
             continue
         verb = "are" if len(left) > 1 else "is"

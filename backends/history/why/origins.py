@@ -9,7 +9,8 @@ from backends.history.inputs.transition import TransitionInput
 from backends.history.record import ClusterHistory
 from backends.history.timeline.diff import differences
 from backends.model.cluster import Constraint, ConstraintKind, NodeState
-from backends.model.timeline import Entry, Outage
+from backends.model.replace import replace
+from backends.model.timeline import Entry, Outage, Severity
 
 _AT_FIRST = 16
 _AT_ONCE = 200
@@ -29,7 +30,7 @@ async def find_origins(
 
     The result has their entries, and a text for each constraint whose origin is not known.
     """
-    old = {constraint.id for constraint in inputs[0].cib.constraints}
+    old = {constraint.id for constraint in inputs[0].cib.all_constraints}
     told = {(e.vm, e.node) for entry in entries for e in entry.all() if e.kind in _KINDS}
     found: list[Entry] = []
     unknown: list[str] = []
@@ -50,13 +51,16 @@ async def find_barriers(
     told: Sequence[Entry],
 ) -> list[Entry]:
     """Who had banned a VM from other nodes, or put them in standby, before it was lost with its
-    own, as far as that is older than these inputs. `told`: what is known already."""
+    own, as far as that is older than these inputs, or came with a move and so has no entry of its
+    own. `told`: what is known already."""
     known = {(each.kind, each.node) for each in told}
     first, found = inputs[0], []
-    for each in first.cib.constraints:
+    then = next((each for each in reversed(inputs) if each.at <= outage.noticed), first)
+    seen_in = dict.fromkeys(first.cib.constraints, first) | dict.fromkeys(then.cib.move_bans, then)
+    for each, since in seen_in.items():
         ban = each.kind is ConstraintKind.BAN and each.vm == outage.vm
         if ban and ("ban", each.node) not in known:
-            found.append(await find_origin(record, each, first))
+            found.append(await find_origin(record, each, since))
     for node, state in first.nodes.items():
         standby = state is NodeState.STANDBY and node != outage.node
         if standby and (state.value, node) not in known:
@@ -70,9 +74,16 @@ async def find_origin(
     """The entry that says who last set the constraint before `since`, and when; `None` if it is
     older than what is read. Every decision is compared, because the constraint may have been
     removed and set again in between."""
-    for entry in await _last_change(record, since, lambda each: constraint in each.cib.constraints):
-        if entry.kind in _KINDS and (entry.vm, entry.node) == (constraint.vm, constraint.node):
+    vm, node = constraint.vm, constraint.node
+    changes = await _last_change(record, since, lambda each: constraint in each.cib.all_constraints)
+    for entry in changes:
+        if entry.kind in _KINDS and (entry.vm, entry.node) == (vm, node):
             return entry
+        if (entry.kind, entry.vm) == ("prefer", vm) and constraint in since.cib.move_bans:
+            # The timeline tells a move and its bans as one change.
+            text = f"{vm} was banned from {node} for its move to {entry.node} ({constraint.id})"
+            ban = replace(entry, kind="ban", severity=Severity.WARNING, text=text, node=node)
+            return replace(ban, is_temporary=False)
     return None
 
 

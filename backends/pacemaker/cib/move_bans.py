@@ -11,14 +11,16 @@ The bans have the ids that `crm_resource --clear` removes. They differ from thos
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 
 from lxml import etree
 
-from backends.model.cluster import SitePreference
+from backends.model.cluster import Constraint, SitePreference
 from backends.model.commands.constraint_commands import ban_id
 from backends.model.meaning import Verb
 from backends.model.plan import Command
+from backends.model.record import Record
+from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.pacemaker.cib.locations import is_cli_constraint, members_of, read_restrictions
 from backends.pacemaker.config.nvpairs import INFINITY, score_of
@@ -91,8 +93,22 @@ def list_move_bans(root: etree._Element) -> list[etree._Element]:
         each
         for each in root.iterfind(f"{_LOCATIONS}[@resource-discovery='always']")
         if each.get("role") is None
+        and each.get("rsc") is not None
         and each.get("id") == ban_id(each.get("rsc", ""), each.get("node", ""))
     ]
+
+
+def assign_move_bans(records: Sequence[Record], bans: Sequence[Constraint]) -> tuple[Record, ...]:
+    """Return the records, each with the bans of its move. A move that keeps its constraint does not
+    record that, so its bans belong to the record of its safeguards, if it has one."""
+    moved = {each.resource for each in records if each.prefers}
+    assigned = []
+    for record in records:
+        is_for_itself = record.cause == record.resource and record.resource not in moved
+        own = tuple(ban.id for ban in bans if ban.vm == record.resource)
+        is_of_move = bool(record.prefers) or is_for_itself
+        assigned.append(replace(record, bans=own) if own and is_of_move else record)
+    return tuple(assigned)
 
 
 def update_move_bans(root: etree._Element, command: Command) -> list[str]:

@@ -27,7 +27,7 @@ from backends.pacemaker.cib.locations import (
     members_of,
     read_restrictions,
 )
-from backends.pacemaker.cib.move_bans import list_move_bans, read_site_preferences
+from backends.pacemaker.cib.move_bans import read_site_preferences
 from backends.pacemaker.config.nvpairs import score_of
 from backends.pacemaker.config.resolver import ResolvedConfig
 from backends.pacemaker.xml import number, truth
@@ -47,8 +47,6 @@ class Obstacles(Struct, frozen=True):
     health: Mapping[str, str] = field(default_factory=dict)
     """The nodes whose health is red or yellow, if the cluster takes that into account."""
     site_preferences: Mapping[str, tuple[SitePreference, ...]] = field(default_factory=dict)
-    move_bans: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    """The ids of the bans by which moves overcome those preferences, by VM."""
     tied: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """By resource, the others that must run on its node."""
 
@@ -136,7 +134,6 @@ def obstacles(
         else {},
         health,
         read_site_preferences(configured),
-        _index_move_bans(configured),
         _index_ties(configured, members) if counts else {},
     )
 
@@ -146,14 +143,6 @@ def _index_ties(configured: ResolvedConfig, members: Members) -> dict[str, tuple
     for tie in group_vms(read_ties(configured.root, members, mandatory=True)):
         for name in tie:
             found[name] = tuple(other for other in tie if other != name)
-    return found
-
-
-def _index_move_bans(configured: ResolvedConfig) -> dict[str, tuple[str, ...]]:
-    found: dict[str, tuple[str, ...]] = {}
-    for ban in list_move_bans(configured.root):
-        vm = ban.get("rsc", "")
-        found[vm] = (*found.get(vm, ()), ban.get("id", ""))
     return found
 
 

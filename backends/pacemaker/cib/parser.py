@@ -31,7 +31,7 @@ from backends.pacemaker.cib.locations import (
     node_of,
     unprobed,
 )
-from backends.pacemaker.cib.move_bans import list_move_bans
+from backends.pacemaker.cib.move_bans import assign_move_bans, list_move_bans
 from backends.pacemaker.cib.obstacles import Obstacles, obstacles
 from backends.pacemaker.cib.records import PREFIX, read_records
 from backends.pacemaker.cib.resources import configured_resources
@@ -113,6 +113,7 @@ class Cib:
     migration_limit: int | None
     vms: tuple[VMResource, ...]
     constraints: tuple[Constraint, ...]
+    """Without the bans that come and go with the `cli-prefer` constraint of a move."""
     history: Mapping[str, tuple[Operation, ...]]
     """The operations on each resource, for each node in the order of their call ids."""
     obstacles: Obstacles
@@ -131,6 +132,8 @@ class Cib:
     """By primitive."""
     ties: tuple[tuple[str, ...], ...] = ()
     """The primitives that each group or mandatory colocation keeps on one node."""
+    move_bans: tuple[Constraint, ...] = ()
+    """The bans by which moves overcome the site's preferences of INFINITY."""
     records: tuple[Record, ...] = ()
     shutdown: Shutdown = NO_SHUTDOWN
     status_digest: int = field(default=0, compare=False)
@@ -140,6 +143,11 @@ class Cib:
     told: op_history.HistoryCache = field(default=(), compare=False, repr=False)
     frame: CibFingerprint | None = field(default=None, compare=False, repr=False)
     """`None` if the configuration depends on the time, or is not formatted as Pacemaker does it."""
+
+    @property
+    def all_constraints(self) -> tuple[Constraint, ...]:
+        """Every ban and preference that Pacemaker obeys, whoever has set it."""
+        return tuple(dict.fromkeys((*self.constraints, *self.move_bans)))
 
 
 class VMCache(Struct, frozen=True):
@@ -186,6 +194,8 @@ def parse_cib(
     limit = number(options.get("migration-limit"))
     vms, read = _read_vms(configured, agents, before.read if before else None)
     members = members_of(configured.root)
+    constraints, move_bans = _read_constraints(root)
+    records = read_records(root) if PREFIX.encode() in data else ()
     return Cib(
         version=cib_version(root),
         cluster_name=options.get("cluster-name"),
@@ -196,7 +206,7 @@ def parse_cib(
         ),
         migration_limit=limit if limit is not None and limit > 0 else None,
         vms=vms,
-        constraints=tuple(_constraints(root)),
+        constraints=constraints,
         history=op_history.operations(told),
         obstacles=obstacles(configured, op_history.all_final_failures(told)),
         resources=tuple(configured_resources(configured, {vm.id for vm in vms})),
@@ -207,7 +217,8 @@ def parse_cib(
         standby_until_reboot=standby_until_reboot(root),
         standby_in_the_way=dict(standby_in_the_way(root)),
         rolling_reboots=rolling_reboots(root),
-        records=read_records(root) if PREFIX.encode() in data else (),
+        move_bans=move_bans,
+        records=assign_move_bans(records, move_bans),
         shutdown=read_shutdown(root) if SHUTDOWN.encode() in data else NO_SHUTDOWN,
         status_digest=_digest_status(root),
         read=read,
@@ -394,16 +405,24 @@ def _vms(configured: ResolvedConfig, agents: Agents, top: etree._Element) -> Ite
         )
 
 
+def _read_constraints(
+    root: etree._Element,
+) -> tuple[tuple[Constraint, ...], tuple[Constraint, ...]]:
+    """Return `Cib.constraints` and `Cib.move_bans`."""
+    found = {each.id: each for each in _constraints(root)}
+    move_bans = tuple(found[ban.get("id", "")] for ban in list_move_bans(root))
+    for ban in move_bans:
+        if f"cli-prefer-{ban.vm}" in found:
+            del found[ban.id]
+    return tuple(found.values()), move_bans
+
+
 def _constraints(root: etree._Element) -> Iterator[Constraint]:
-    there, of_moves = names_of_nodes(root), list_move_bans(root)
-    locations = root.findall("configuration/constraints/rsc_location")
-    ids = {location.get("id") for location in locations}
-    for location in locations:
+    there = names_of_nodes(root)
+    for location in root.iterfind("configuration/constraints/rsc_location"):
         name, vm = location.get("id", ""), location.get("rsc")
         if vm is None or not is_cli_constraint(name):
             continue
-        if location in of_moves and f"cli-prefer-{vm}" in ids:
-            continue  # It comes and goes with that constraint.
         prefers = name.startswith("cli-prefer-")
         node = node_of(location)
         yield Constraint(

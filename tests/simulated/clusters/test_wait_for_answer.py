@@ -8,6 +8,7 @@ import pytest
 
 from backends.clusters.simulated.backend import SimulatedBackend
 from backends.model.cluster import HypervisorState, LibvirtStatus, NodeState, StaleSource
+from backends.model.record import Life, Record
 from backends.model.replace import replace
 
 
@@ -39,3 +40,11 @@ async def test_cpu_load_of_offline_nodes_is_not_waited_for() -> None:
         stopped = replace(backend.cluster, nodes=tuple(offline))
         backend._states.publish(stopped)
         assert await backend.settled() is stopped  # At its time limit, it returns a copy.
+
+
+async def test_a_heartbeat_that_was_not_read_in_time_is_unknown() -> None:
+    """Otherwise `check` would take an abandoned operation for a running one, and say OK."""
+    async with SimulatedBackend(speed=0) as backend:
+        record = Record("web", "3fa9c2d1", "ann@jump1", "2026-12-28T03:12:07Z")
+        backend._states.publish(replace(backend.cluster, records=(record,)))
+        assert (await backend.settled(within_s=0.05)).records[0].life is Life.UNKNOWN

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from backends.history.remote import NodeHistory
 from backends.history.why.explain import explain
 from backends.model.explanation import Explanation
@@ -62,3 +64,25 @@ async def test_origin_of_a_ban_is_unknown_without_old_inputs(tmp_path: Path) -> 
         "who left cli-ban-web-on-bravo behind, and when",
         "who left cli-ban-web-on-charlie behind, and when",
     )
+
+
+@pytest.mark.parametrize("moved_at", [1000, 8500], ids=["long ago", "recently"])
+async def test_the_ban_that_a_move_has_left_is_a_cause(tmp_path: Path, moved_at: int) -> None:
+    move = '<rsc_location id="cli-prefer-web" rsc="web" node="alpha" score="INFINITY"/>'
+    move += "".join(ban.replace("/>", ' resource-discovery="always"/>') for ban in BANS)
+    site = Folders(tmp_path, ("alpha", "bravo"))
+    for number, (at, constraints) in enumerate([(moved_at - 10, ""), (moved_at, move)]):
+        data = cib(at, RUNS, constraints=constraints, who="carl")
+        site.put("bravo", f"pe-input-{number}.bz2", data, at)
+    site.put("bravo", "pe-input-2.bz2", cib(8800, RUNS, constraints=move, who="carl"), 8800)
+    site.put("bravo", "pe-warn-2.bz2", cib(9000, RUNS, constraints=move, down=["alpha"]), 9000)
+    site.present = cib(9030, {}, constraints=move, fenced=["alpha"])
+    async with NodeHistory(site) as archive:
+        found = await explain(archive, "web", await archive.span(RECENTLY))
+    bans = [each for each in found.chain if each.kind == "ban"]
+    assert [(each.node, each.who.split()[0]) for each in bans] == [
+        ("bravo", "carl"),
+        ("charlie", "carl"),
+    ]
+    assert "banned from bravo and charlie" in found.summary
+    assert "cli-ban-web-on-bravo" in found.remainders[0].text

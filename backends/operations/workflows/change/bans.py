@@ -8,7 +8,7 @@ from __future__ import annotations
 import math
 from datetime import UTC, datetime
 
-from backends.analysis.constraints import is_in_force, parse_expiry
+from backends.analysis.constraints import is_in_force, parse_expiry, with_left_bans
 from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
 from backends.model.commands import constraint_commands, edit_marks
@@ -124,7 +124,8 @@ def _is_preferred_as_asked(request: Request, node: str) -> bool:
 def plan_lift(request: Request) -> Change | str:
     """Plan to remove the VM's ban or preference for a node, or return why not. The node may be
     omitted if there is only one such constraint."""
-    cluster, vm, kind, node = request.cluster, request.vm, request.kind, request.node
+    cluster, kind, node = request.cluster, request.kind, request.node
+    vm = with_left_bans(cluster, request.vm)
     is_ban = kind is ChangeKind.LIFT_BAN
     found = _find_constraints(vm, ConstraintKind.BAN if is_ban else ConstraintKind.PREFER, node)
     if not found:

@@ -129,6 +129,11 @@ def _is_banned(vm: VM, node: str) -> bool:
     return any(c.kind is ConstraintKind.BAN and c.node == node for c in vm.constraints)
 
 
+def _is_allowed(vm: VM, node: str) -> bool:
+    """Return whether the VM has no ban for this node, not even that of a move."""
+    return not _is_banned(vm, node) and all(ban.node != node for ban in vm.move_bans)
+
+
 def _is_at_home(vm: VM, node: str) -> bool:
     """Return whether the VM or its group prefers this node, and the VM runs on no other."""
     is_preferred = is_preferred_on(vm, node) or is_preferred_on(as_group(vm), node)
@@ -139,7 +144,7 @@ _AT_A_NODE: Mapping[str, Callable[[VM, str], bool]] = {
     Outcome.AWAY: lambda vm, node: _is_banned(vm, node) and node not in vm.nodes,
     Outcome.PREFERRED: _is_at_home,
     Outcome.NOT_PREFERRED: lambda vm, node: not is_preferred_on(vm, node),
-    Outcome.ALLOWED: lambda vm, node: not _is_banned(vm, node),
+    Outcome.ALLOWED: _is_allowed,
 }
 _OF_A_VM: Mapping[str, Callable[[VM], bool]] = {
     Outcome.RUNNING: _is_running,

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from msgspec import Struct
 
-from backends.analysis.constraints import is_in_force, why_on_purpose
+from backends.analysis.constraints import is_in_force, why_on_purpose, with_left_bans
 from backends.analysis.hosts import why_cannot_host
 from backends.analysis.states import why_no_vm_starts
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind, Node, NodeState
@@ -76,11 +76,12 @@ def _list_of_node(node: Node) -> Iterator[_Barrier]:
 
 def _list_of_vms(cluster: Cluster, vm: VM, node: str) -> Iterator[_Barrier]:
     """Yield what keeps the VM off a node, and what keeps away the VMs that run with it."""
-    together = [vm, *filter(None, map(cluster.vm, cluster.tied_to(vm.id)))]
+    tied = filter(None, map(cluster.vm, cluster.tied_to(vm.id)))
+    together = [with_left_bans(cluster, each) for each in (vm, *tied)]
     names = {each.id for each in together}
     host = cluster.node(node)
     for member in together:
-        subject = "" if member is vm else f"it runs with {member.id}, and "
+        subject = "" if member.id == vm.id else f"it runs with {member.id}, and "
         for ban in (*member.constraints, *member.group_constraints):
             if ban.kind is ConstraintKind.BAN and ban.node == node and is_in_force(cluster, ban):
                 prefix = subject if ban in member.constraints else ""
@@ -90,7 +91,7 @@ def _list_of_vms(cluster: Cluster, vm: VM, node: str) -> Iterator[_Barrier]:
                 continue
             if obstacle.needs and host is not None and host.standby:
                 continue  # Its clones start when the standby ends.
-            whom = "it" if member is vm else member.id
+            whom = "it" if member.id == vm.id else member.id
             yield _Barrier(f"{subject}{node} cannot take {whom} ({obstacle.reason})")
 
 

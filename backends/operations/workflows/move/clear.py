@@ -13,6 +13,7 @@ from backends.analysis.constraints import (
     clearing_own,
     find_owner,
     find_preference,
+    lifting_move_bans,
     why_on_purpose,
 )
 from backends.analysis.health.assessment import confined_by_bans
@@ -154,7 +155,8 @@ async def _draft_clear(
         deliberate = tuple(_warn_of_deliberate(vm))
         confined = [Remark(each.text, Level.CAUTION) for each in confined_by_bans(cluster, [vm])]
     removed = _list_removed_by(edits, cluster, abandoned)
-    also_removed = tuple(each for each in removed if each not in constraints)
+    removed += _list_lifted_bans(cluster, vm if edits else None, abandoned)
+    also_removed = tuple(each for each in dict.fromkeys(removed) if each not in constraints)
     effects += (*_describe_constraints(context, (*constraints, *also_removed)), *confined)
     what = "leftover settings" if abandoned else "constraints"
     of_others = tuple(_list_constraints_of_others(cluster, name, abandoned))
@@ -214,6 +216,16 @@ def _list_removed_by(
     return [*dict.fromkeys(removed)]
 
 
+def _list_lifted_bans(
+    cluster: Cluster, cleared: VM | None, abandoned: Sequence[Record]
+) -> list[Constraint]:
+    """Return the bans of moves that go with these records, or with all constraints of the VM."""
+    if not abandoned:
+        return list(cleared.move_bans) if cleared else []
+    names = {name for record in abandoned for name in record.bans}
+    return [ban for vm in cluster.vms for ban in vm.move_bans if ban.id in names]
+
+
 def _list_remaining(name: str, kept: Sequence[Constraint], cluster: Cluster) -> Iterator[str]:
     """Yield a complaint if the VM has a ban or preference again after it was cleared."""
     vm = cluster.vm(name)
@@ -245,6 +257,8 @@ async def _choose_edits(
     if vm is not None and abandoned:
         for each in removed:
             edits += clearing_own(backend.cluster, vm, each.node)
+        if not removed and any(each.resource == vm.id and each.bans for each in abandoned):
+            edits += lifting_move_bans(vm)  # They end with the record, which no prediction sees.
     elif vm is not None and removed:
         edits += clearing_all(vm)
     edits += _list_restores(abandoned)

@@ -13,7 +13,7 @@ from functools import partial
 from msgspec import Struct
 
 from backends.aio.limits import stretch
-from backends.analysis.constraints import clearing_own, restoring_bans, unbanning
+from backends.analysis.constraints import clearing_own, lifting_move_bans, restoring_bans
 from backends.analysis.health.lifting import advise_on_move_constraint
 from backends.analysis.moves.outcome import (
     GUARDED,
@@ -241,7 +241,7 @@ async def clear_moves(run: Run, moves: Sequence[MoveIntent], *, has_failed: bool
             if vm is None:
                 continue
             if vm.id in kept:
-                edits += unbanning(vm.move_bans)
+                edits += lifting_move_bans(vm)
             elif move.keep and _has_arrived(cluster, move) and is_preferred_on(vm, move.target):
                 records = _list_move_records(run, move)
                 edits += [keep_move(each.resource, move.target) for each in records]
