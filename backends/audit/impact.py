@@ -32,12 +32,14 @@ async def audit_moves(
     same plan. It keeps the nodes busy, so the time limit counts from its end.
     """
     # Imported here, so that the board appears before all this is loaded.
-    from backends.audit.run import audit, audit_before_and_after
+    from backends.audit.run import audit, audit_before_and_after, examine_unbanned
 
     async def audit_both() -> tuple[Audit, Audit]:
         if before is None:
-            return await audit_before_and_after(backend, planned)
-        return before, await audit(backend, planned=planned)
+            present, after = await audit_before_and_after(backend, planned)
+        else:
+            present, after = before, await audit(backend, planned=planned)
+        return present, await examine_unbanned(backend, after)
 
     if not planned.commands:
         return AuditChange()

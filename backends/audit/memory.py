@@ -79,7 +79,7 @@ def _fates(cluster: Cluster, report: LossReport, unknown: set[str]) -> Iterator[
         if not capacity.is_known(vm, target):
             unknown.add(target)
             yield each
-        elif capacity.fits([vm], target):
+        elif capacity.fits([vm], target) or each.fate is Fate.WRONG_DATA:  # the worse of the two
             capacity.take([vm], target)
             yield each
         else:

@@ -9,7 +9,7 @@ from itertools import combinations
 from backends.aio.threads import run_in_thread
 from backends.analysis.fencing import is_confirmed, why_unfenced
 from backends.analysis.states import is_down
-from backends.audit.failover import with_findings
+from backends.audit.failover import find_unbanned_starts, with_findings, with_findings_of
 from backends.audit.memory import with_memory
 from backends.audit.obstacles import needs_explanation, read_configured
 from backends.audit.rules import cluster_after, find_fenced_next, judge_loss, without_fencing
@@ -65,6 +65,17 @@ async def audit_before_and_after(backend: Backend, planned: PlannedMoves) -> tup
     _, before = await _judge(backend, cluster, survey, losses, now, None)
     moved, after = await _judge(backend, cluster, survey, losses, then, planned)
     return _complete(cluster, before, None), _complete(moved, after, None)
+
+
+async def examine_unbanned(backend: Backend, after: Audit) -> Audit:
+    """Add to the audit of a plan what VMs would meet on nodes from which they are banned now. Such
+    a ban may be all that keeps a VM from a stale replica."""
+    targets = find_unbanned_starts(backend.cluster, after)
+    if not targets:
+        return after
+    from backends.doctor.examine import examine_moves
+
+    return with_findings_of(backend.cluster, after, await examine_moves(backend, targets), targets)
 
 
 def _complete(cluster: Cluster, answer: Audit, report: Report | None) -> Audit:
@@ -182,7 +193,7 @@ async def with_authors(backend: Backend, found: Audit) -> Audit:
         present = await record.present()
         origins = {
             each.id: await find_origin(record, each, present)
-            for each in present.cib.constraints
+            for each in present.cib.all_constraints
             if each.id in bans
         }
     except VmferryError as error:

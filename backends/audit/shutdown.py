@@ -15,7 +15,12 @@ from backends.aio.threads import run_in_thread
 from backends.analysis.fencing import why_unfenced
 from backends.audit import boot
 from backends.audit.replicas import judge_replicas
-from backends.audit.storage import Disks, describe_fault, find_silent_replicas
+from backends.audit.storage import (
+    Disks,
+    describe_fault,
+    find_silent_replicas,
+    start_with_wrong_data,
+)
 from backends.audit.survey import Survey, find_late, survey_nodes
 from backends.audit.unchecked import address_probes, find_client_warnings, find_unchecked
 from backends.backend import Backend
@@ -25,7 +30,7 @@ from backends.doctor.probes import PROCESSES
 from backends.doctor.relay import relay_questions
 from backends.doctor.replicas import parse_daemons, replica_probes
 from backends.model.audit import Loss, Shutdown
-from backends.model.cluster import LOST, Cluster, NodeKind
+from backends.model.cluster import LOST, VM, Cluster, NodeKind
 from backends.model.findings import NO_ANSWER, Facts, ProbeResult, Report, State
 from backends.model.reboot import Problem
 from backends.model.replace import replace
@@ -177,17 +182,32 @@ def _list_storage_waits(
 
 
 def _find_last_replicas(cluster: Cluster, node: str, report: Report) -> Iterator[Shortage]:
-    """Yield the guests that have no good disk without this node."""
+    """Yield the guests that have no good disk without this node: none at all, or one with wrong
+    data, on which Pacemaker would start them."""
     disks = Disks(report)
     others = [each.name for each in cluster.nodes if each.can_host and each.name != node]
     for vm in cluster.vms if disks else ():
         places = others if vm.node == node else list(filter(None, [vm.node]))
-        found = {place: disks.shortage(vm, place, [node], in_order=True) for place in places}
-        reasons = list(filter(None, found.values()))
-        if reasons and all(why or not disks.may_be_on(vm, place) for place, why in found.items()):
-            text = f"without {node}, {vm.id} has no usable disk ({reasons[0].text})"
+        if reasons := _list_bad_disks(disks, vm, places, node):
+            text = f"without {node}, {vm.id} {reasons[0].text}"
             passes = any(each.passes for each in reasons)
             yield Shortage(text, passes, any(each.by_standby for each in reasons))
+
+
+def _list_bad_disks(disks: Disks, vm: VM, places: Sequence[str], down: str) -> list[Shortage]:
+    """List what becomes of the VM on each of these nodes, the worst first. The list is empty if one
+    of them has a good disk."""
+    wrong, unusable = [], []
+    for place in places:
+        if shortage := disks.shortage(vm, place, [down], in_order=True):
+            unusable.append(replace(shortage, text=f"has no usable disk ({shortage.text})"))
+        elif disks.may_be_on(vm, place):
+            fault = disks.find_wrong_data(vm, place)
+            if fault is None:
+                return []
+            fate = start_with_wrong_data(vm, place, fault)
+            wrong.append(Shortage(f"{fate.conditional} ({fate.reason})", fault.passes))
+    return [*wrong, *unusable]
 
 
 def _find_boot_faults(node: str, report: Report) -> Iterator[str]:

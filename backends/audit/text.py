@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 import time
 from collections.abc import Collection, Iterator, Sequence
 
@@ -40,7 +41,8 @@ def summary(audit: Audit, now: float) -> str:
     if not fatal:
         return f"{_SURVIVES}{_describe_conditions(audit)}"
     nodes = any_of(str(report.loss) for report in fatal)
-    return with_label(f"cannot afford to lose {nodes}", _describe_worst(fatal[0], now))
+    worst = next((report for report in fatal if report.with_wrong_data), fatal[0])
+    return with_label(f"cannot afford to lose {nodes}", _describe_worst(worst, now))
 
 
 def _describe_conditions(audit: Audit) -> str:
@@ -57,6 +59,8 @@ def why_no_failover(audit: Audit, now: float) -> str | None:
     single = [report for report in audit.reports if len(report.loss.nodes) == 1]
     if audit.outage is not None or not single:
         return audit.outage or "no other node is up"
+    if any(report.with_wrong_data for report in single):
+        return None  # Pacemaker would fail over, and that is the danger.
     is_always_fatal = len(single) > 1 and not any(report.is_survived for report in single)
     return _describe_worst(single[0], now) if is_always_fatal else None
 
@@ -64,19 +68,23 @@ def why_no_failover(audit: Audit, now: float) -> str | None:
 def audit_change(
     before: Audit, after: Audit, now: float, when: str, standby: Collection[str] = ()
 ) -> AuditChange:
-    """Describe the losses that would leave more VMs down after a plan, and those that would leave
-    none any more. `when`: such as "afterwards". `standby`: the nodes that the plan takes out of
-    service, which is no way to survive their loss."""
+    """Describe the losses that would leave more VMs down after a plan, or start one with wrong
+    data, and those that would leave none down any more. `when`: such as "afterwards". `standby`:
+    the nodes that the plan takes out of service, which is no way to survive their loss."""
     down_before = {}
     for report in before.reports:
         down_before[report.loss.nodes] = {each.vm for each in report.down}
+    wrong_before = {each.vm for report in before.reports for each in report.with_wrong_data}
 
-    worse, survivable_again = [], []
+    worse: list[LossReport] = []
+    survivable_again = []
     for report in after.reports:
         if not report.loss.quorum:
             continue  # Without quorum all VMs are down, wherever they are.
         were_down = down_before.get(report.loss.nodes, set())
-        if len(report.down) > len(were_down):
+        if newly_wrong := tuple(e for e in report.with_wrong_data if e.vm not in wrong_before):
+            worse.insert(0, LossReport(report.loss, newly_wrong))
+        elif len(report.down) > len(were_down):
             newly_down = tuple(each for each in report.down if each.vm not in were_down)
             worse.append(LossReport(report.loss, newly_down))
         stays_in_service = set(report.loss.nodes).isdisjoint(standby)
@@ -121,18 +129,19 @@ def _name_losses(reports: Sequence[LossReport]) -> str:
 
 
 def _describe_worst(report: LossReport, now: float) -> str:
-    """Say the worst that a loss would cause: a collapse, no quorum, or VMs that stay down."""
+    """Say the worst that a loss would cause: a collapse, no quorum, wrong data, or VMs that
+    stay down."""
     if report.collapse is not None or not report.loss.quorum:
         return report.collapse or f"the cluster would have no quorum without {report.loss}"
-    first, *others = report.down
+    first, *others = report.with_wrong_data or report.down
     names = f"{first.vm} and {len(others)} more" if others else first.vm
     why = "; ".join(reasons(first, now))
-    return f"{names} {first.fate.conditional}{f' ({why})' if why else ''}"
+    return f"{names} {first.conditional}{f' ({why})' if why else ''}"
 
 
 def reasons(fate: VMFate, now: float) -> tuple[str, ...]:
-    """List why the VM runs nowhere. What keeps it from every node is said once, and bans come
-    first."""
+    """List why the VM runs nowhere, or with wrong data. What keeps it from every node is said once,
+    and bans come first."""
     found = dict.fromkeys(_describe_barriers(fate.barriers, now))
     if found:
         return tuple(found)
@@ -145,6 +154,16 @@ def describe_costs(fate: VMFate) -> Iterator[str]:
         yield f"would lose {all_of(fate.loses)}"
     if fate.failed_start:
         yield f"would start only after a failed attempt ({fate.failed_start})"
+
+
+def list_precautions(fate: VMFate) -> list[str]:
+    """List the commands that keep Pacemaker from starting the VM with wrong data."""
+    return [shlex.join(("vmferry", "ban", fate.vm, node)) for node in fate.unsafe_nodes]
+
+
+def describe_precaution(fate: VMFate) -> str:
+    commands = all_of(f"`{command}`" for command in list_precautions(fate))
+    return f"to prevent that until the fault is fixed, run {commands}"
 
 
 def _describe_barriers(barriers: Sequence[Barrier], now: float) -> Iterator[str]:

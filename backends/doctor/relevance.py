@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator
 from functools import partial
 
+from backends.analysis.constraints import deliberate_bans
 from backends.doctor.advice import in_words
 from backends.doctor.causes import find_lasting_obstacle
 from backends.doctor.context import CheckContext
@@ -31,6 +32,8 @@ def relevant(
     for finding in findings:
         if finding.check in everywhere or not (finding.node or finding.paths):
             yield finding
+        elif _has_diverged_from_guest(context, finding):
+            yield finding  # Bans may keep the VM from the stale replicas, but do not repair them.
         elif finding.vm is not None:
             is_about_guest = finding.impact.now is not Now.FINE
             if (
@@ -47,6 +50,14 @@ def relevant(
             held_up = tuple(vm for vm in concerned if vm not in hosts or reached[hosts[vm]])
             if held_up or not hosts:
                 yield finding if held_up == concerned else replace(finding, concerns=held_up)
+
+
+def _has_diverged_from_guest(context: CheckContext, finding: Finding) -> bool:
+    """Return whether a replica no longer gets the writes of a guest that has bans."""
+    if not finding.loses_data or finding.impact.now is Now.FINE:
+        return False
+    vms = filter(None, map(context.cluster.vm, finding.concerns))
+    return any(deliberate_bans(vm) and finding.involves(vm.nodes) for vm in vms)
 
 
 def weigh(context: CheckContext, findings: Iterable[Finding]) -> list[Finding]:

@@ -45,6 +45,8 @@ class Fate(StrEnum):
     LOST = "does not come back"
     NO_ROOM = "does not fit"
     """It is started on a node that has too little memory, which the scheduler does not know."""
+    WRONG_DATA = "starts with wrong data"
+    """It is started on a stale replica, or on another disk. Pacemaker sees nothing wrong."""
     STOPPED = "is stopped"
     """It ran on another node."""
     RESTARTED = "is restarted"
@@ -59,6 +61,7 @@ class Fate(StrEnum):
             Fate.STARTED: "would start elsewhere",
             Fate.LOST: "would not come back",
             Fate.NO_ROOM: "would not fit",
+            Fate.WRONG_DATA: "would start with wrong data",
             Fate.STOPPED: "would be stopped",
             Fate.RESTARTED: "would be restarted",
             Fate.MOVED: "would migrate live",
@@ -66,8 +69,9 @@ class Fate(StrEnum):
 
     @property
     def is_bad(self) -> bool:
-        """Whether the VM runs nowhere afterwards, or where its memory does not fit."""
-        return self in (Fate.LOST, Fate.NO_ROOM, Fate.STOPPED)
+        """Whether the VM runs nowhere afterwards, where its memory does not fit, or with wrong
+        data."""
+        return self in (Fate.LOST, Fate.NO_ROOM, Fate.WRONG_DATA, Fate.STOPPED)
 
 
 class Barrier(Struct, frozen=True):
@@ -133,7 +137,8 @@ class VMFate(Struct, frozen=True):
     fate: Fate
     target: str | None = None
     reason: str | None = None
-    """Why it runs nowhere, if that does not depend on the node; or why its first start fails."""
+    """Why it runs nowhere, if that does not depend on the node; why its first start fails; or why
+    its data is wrong."""
     barriers: tuple[Barrier, ...] = ()
     """What keeps it from each of the remaining nodes."""
     loses: tuple[str, ...] = ()
@@ -141,7 +146,18 @@ class VMFate(Struct, frozen=True):
     failed_start: str | None = None
     """Why it starts on `target` only after a failure on the node that the scheduler prefers."""
     by_doctor: bool = False
-    """Whether only the doctor's report shows that it stays down."""
+    """Whether only the doctor's report shows that its fate is bad."""
+    is_stale: bool = False
+    """Whether its wrong data is an older state of its own disk."""
+    unsafe_nodes: tuple[str, ...] = ()
+    """If it starts with wrong data, all nodes on which it would."""
+
+    @property
+    def conditional(self) -> str:
+        """Return the phrase that follows the VM's name in a hypothesis."""
+        if self.fate is Fate.WRONG_DATA:
+            return f"would start on {self.target} with {'stale' if self.is_stale else 'wrong'} data"
+        return self.fate.conditional
 
     @property
     def fails_first(self) -> bool:
@@ -163,12 +179,16 @@ class LossReport:
 
     @cached_property
     def down(self) -> tuple[VMFate, ...]:
-        """The VMs that the cluster could not keep up."""
+        """The VMs that the cluster could not keep up, or only with wrong data."""
         return tuple(each for each in self.vms if each.fate.is_bad)
+
+    @cached_property
+    def with_wrong_data(self) -> tuple[VMFate, ...]:
+        return tuple(each for each in self.down if each.fate is Fate.WRONG_DATA)
 
     @property
     def is_survived(self) -> bool:
-        """Whether every VM runs afterwards, and fits where it is."""
+        """Whether every VM runs afterwards with its data, and fits where it is."""
         return not self.down and self.outage is None
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from backends.audit.text import describe_costs, reasons
+from backends.audit.text import describe_costs, describe_precaution, reasons
 from backends.model.audit import Audit, Fate, LossReport, VMFate
 from backends.model.text import some_of, with_reason
 from widgets.base.marks import Tone
@@ -52,7 +52,9 @@ class LossTable(KeyedTable):
 
 def _of_loss(report: LossReport) -> Row:
     tone, what = Tone.OK, "all would fail over" if report.vms else "no VM is affected"
-    if report.down:
+    if wrong := [each.vm for each in report.with_wrong_data]:
+        tone, what = Tone.BAD, f"would start with wrong data: {some_of(wrong)}"
+    elif report.down:
         tone, what = Tone.BAD, f"would stay down: {some_of([each.vm for each in report.down])}"
     elif losers := [each.vm for each in report.vms if each.loses]:
         tone, what = Tone.WARN, f"all would fail over, but {some_of(losers)} would lose state"
@@ -74,6 +76,9 @@ def _of_vm(without: str, fate: VMFate, now: float) -> Row:
     if fate.fails_first:
         what = f"would start only after failing on {fate.target}"
         return _row(without, Tone.WARN, fate.vm, fate.node, what, why)
+    if fate.fate is Fate.WRONG_DATA:
+        what = f"{with_reason(fate.conditional, why)}; {describe_precaution(fate)}"
+        return _row(without, Tone.BAD, fate.vm, fate.node, what)
     where = f" ({fate.target})" if fate.target is not None else ""
     what = f"{fate.fate.conditional}{where}"
     tone = _TONES.get(fate.fate, Tone.BAD)

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from typing import Literal
+from unittest.mock import AsyncMock
 
 import msgspec
 import pytest
@@ -12,6 +14,9 @@ from backends.audit.run import audit
 from backends.clusters.simulated import SimulatedBackend
 from backends.model.commands import constraint_commands
 from backends.model.errors import Unreachable
+from backends.model.findings import Finding, Report, State, Topic
+from backends.model.impact import Effect, Impact, Start
+from backends.model.loss import Loss, LossKind
 from backends.model.replace import replace
 from support.cli.fixtures import Vmferry
 from support.cli.schema import Strict
@@ -33,6 +38,7 @@ class FateSchema(Strict):
         "is started elsewhere",
         "does not come back",
         "does not fit",
+        "starts with wrong data",
         "is stopped",
         "is restarted",
         "moves live",
@@ -42,6 +48,7 @@ class FateSchema(Strict):
     barriers: list[BarrierSchema]
     loses: list[str]
     failed_start: str | None
+    precautions: list[str]
 
 
 class LossSchema(Strict):
@@ -113,6 +120,17 @@ def test_leftover_bans_are_named_with_their_author(vmferry: Vmferry) -> None:
         "(banned from alpha and charlie by "
     )
     assert "carl" in first and ", today " in first
+
+
+def test_a_start_on_stale_data_is_told_with_its_prevention(vmferry: Vmferry, monkeypatch) -> None:
+    impact = Impact(Effect.HARMS, Start.WRONG_DATA, lost=Loss(LossKind.UNREPLICATED_WRITES))
+    stale = Finding(Topic.STORAGE, "drbd", State.WRONG, "a split brain", impact=impact)
+    monkeypatch.setattr("tui.cli.commands.audit.examine", AsyncMock(return_value=Report((stale,))))
+    ended = vmferry("audit", on=healthy())
+    assert ended.code == 1 and ended.out.startswith("the cluster cannot afford to lose")
+    assert re.search(r"  web2 would start on \w+ with stale data", ended.out)
+    assert "run `vmferry ban web2 alpha` and `vmferry ban web2 charlie`" in ended.out
+    assert "not come back" not in ended.out and "no VM would restart" not in ended.out
 
 
 def test_pairs_are_simulated_on_demand(vmferry: Vmferry) -> None:

@@ -13,6 +13,9 @@ from backends.journal.store import Journal
 from backends.model.audit import Audit
 from backends.model.cluster import Cluster, Fencing
 from backends.model.errors import TimedOut
+from backends.model.findings import Finding, State, Topic
+from backends.model.impact import Effect, Impact, Start
+from backends.model.loss import Loss, LossKind
 from backends.operations.workflows.move.proposal import propose_move
 from support.app_operator import at_the_app
 from support.waiting import until
@@ -188,3 +191,15 @@ async def test_verdicts_hold_still_during_our_own_moves_unless_a_node_is_lost(
             await operator.until(has_ended, "the end")
             await operator.until(lambda: audits.audit not in (None, audit), "a new audit")
             await operator.until(lambda: monitor.assessment.mobilities is not mobilities, "asked")
+
+
+async def test_a_start_on_stale_data_is_not_shown_as_an_outage(
+    backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    impact = Impact(Effect.HARMS, Start.WRONG_DATA, lost=Loss(LossKind.UNREPLICATED_WRITES))
+    stale = Finding(Topic.STORAGE, "drbd", State.WRONG, "a split brain", vm="web2", impact=impact)
+    monkeypatch.setattr("backends.doctor.examine.relevant", lambda *_: [stale])
+    async with at_the_app(backend, journal, size=(240, 40)) as operator:
+        await operator.open("audit")
+        await operator.until_sees("would start with wrong data: web2")
+        assert operator.sees("with stale data") and operator.sees("vmferry ban web2 alpha")

@@ -162,4 +162,4 @@ def test_a_move_is_judged_by_its_source_and_its_target(scores, is_error):
     assert why_data_is_lost(report, move("charlie"))
     assert report.wrong is is_error
     disks = Disks(report)
-    assert [node for node in NODES[1:] if disks.shortage(vm(), node, ["alpha"])] == ["charlie"]
+    assert [node for node in NODES[1:] if disks.find_wrong_data(vm(), node)] == ["charlie"]

@@ -9,13 +9,13 @@ import click
 
 from backends.audit.run import audit as ask
 from backends.audit.run import with_authors
-from backends.audit.text import describe_costs, headline, reasons
+from backends.audit.text import describe_costs, describe_precaution, headline, reasons
 from backends.backend import Backend
 from backends.doctor.examine import examine
 from backends.journal.store import Journal
 from backends.model.audit import Audit, Fate, LossReport
 from backends.model.report import Viewing, current_time
-from backends.model.text import all_of, any_of, moment_text, some_of
+from backends.model.text import all_of, any_of, moment_text, some_of, with_reason
 from backends.operations.workflows.fence_test import read_last_fencings
 from tui.cli.context import run, takes_hosts
 from tui.cli.exits import ExitCode
@@ -98,9 +98,12 @@ def _show_loss(report: LossReport, now: float) -> None:
         return
     tone = Tone.GOOD if report.is_survived else Tone.BAD
     say(f"if {report.loss} failed, {_counted(report)}", tone)
+    for each in report.with_wrong_data:
+        say(f"  {with_reason(f'{each.vm} {each.conditional}', each.reason)}", Tone.BAD)
+        say(f"    {describe_precaution(each)}", Tone.WARNING)
     alike: dict[tuple[Fate, str], list[str]] = {}
-    for each in report.vms:
-        if each.fate.is_bad:
+    for each in report.down:
+        if each.fate is not Fate.WRONG_DATA:
             alike.setdefault((each.fate, "; ".join(reasons(each, now))), []).append(each.vm)
     if report.collapse is not None:
         say(f"  {report.collapse}", Tone.BAD)
@@ -117,7 +120,8 @@ def _show_loss(report: LossReport, now: float) -> None:
 
 def _counted(report: LossReport) -> str:
     """Return a phrase such as `5 VMs would restart on alpha (3) and charlie (2)`."""
-    targets = Counter(each.target for each in report.vms if each.fate is Fate.STARTED)
+    own = (each for each in report.vms if each.node in report.loss.nodes)
+    targets = Counter(each.target for each in own if each.fate in (Fate.STARTED, Fate.WRONG_DATA))
     if not targets:
         return "no VM would restart elsewhere"
     places = all_of(f"{node} ({count})" for node, count in sorted(targets.items(), key=str))

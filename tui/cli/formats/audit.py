@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from backends.audit.text import list_precautions
 from backends.model.audit import Audit, LossReport, VMFate
 from tui.cli.formats.cluster import SCHEMA, Document
 
@@ -52,4 +53,5 @@ def _vm(fate: VMFate) -> Document:
         ],
         "loses": list(fate.loses),
         "failed_start": fate.failed_start,
+        "precautions": list_precautions(fate),
     }
