@@ -46,6 +46,8 @@ class DirtyCount(Struct, frozen=True):
     passes: float
     """The number of the pass that begins here; a fraction within a pass."""
     throttle_percent: int | None = None
+    keeps_iteration: bool = False
+    """Whether QEMU has counted without raising its iteration, as 11.1 does within a pass."""
 
 
 class GuestSample(Struct, frozen=True):

@@ -99,8 +99,11 @@ def _choose_pages(load: Load) -> Iterator[int]:
 def _pages_per_s(load: Load, elapsed_s: float, throttle_percent: int) -> float:
     if load.burst_s and elapsed_s // load.burst_s % 2:
         return 0.0
+    writes_mib_per_s = load.writes_mib_per_s
+    if load.change and elapsed_s >= load.change[0]:
+        writes_mib_per_s = load.change[1]
     running_share = 1 - throttle_percent / 100 if load.is_throttled else 1
-    return load.writes_mib_per_s * MIB / load.scale / PAGE_BYTES * running_share
+    return writes_mib_per_s * MIB / load.scale / PAGE_BYTES * running_share
 
 
 def _make_row(sample: dict[str, Any]) -> Row:

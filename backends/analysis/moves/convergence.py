@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import deque
 
 from backends.analysis.moves.forecast import LONGEST_DOWNTIME_MS, SURELY_IN_USE, needed_downtime_ms
+from backends.analysis.moves.progress import is_guest_calm
 from backends.model.cluster import VM, Migration, Preparation
 from backends.model.migration import (
     DEFAULT_MAX_PAUSE_MS,
@@ -21,7 +22,8 @@ RATE_WINDOW_S = 30.0
 """A rate has to hold for this long before a copy is given up for it."""
 _FRESH_START = 0.9
 """A stall is forgotten once the memory left has fallen to this share. A smaller fall may be chance,
-and only interrupts it."""
+and only interrupts it. So does a fall that gets no further than an earlier one, since a guest that
+writes in bursts would undo it again."""
 _ABORT_S = 5.0
 _GUARDED_ABORT_S = 15.0
 """Without `on-fail=block`, the VM has to be put into maintenance first."""
@@ -32,28 +34,33 @@ class CopyMeter:
 
     def __init__(self, vm: VM, resident_bytes: int | None) -> None:
         self.stalled_s = 0.0
-        """For how long the copy has stalled with the present pause and throttle."""
+        """For how long the copy has stalled with the present pause and throttle. It grows only at a
+        count, because the guest may have calmed down since the last one."""
         self.is_too_slow = False
         """Whether the copy is unlikely to finish at the best rate of the last `RATE_WINDOW_S`."""
         self._effort: tuple[int, int | None] | None = None
         self._stuck_bytes = 0
-        self._seen_at_s = 0.0
+        self._counted_at_s = 0.0
         self._rates: deque[tuple[float, int]] = deque()
         self._unsent_bytes = SURELY_IN_USE * min(resident_bytes or 0, vm.memory_bytes or 0)
 
     def take(self, migration: Migration, pause_ms: int) -> None:
         """Update the measurements with a new state. `pause_ms`: the pause that is allowed now."""
-        effort, elapsed_s = (pause_ms, migration.throttle_percent), migration.elapsed_s or 0.0
-        left_bytes = migration.counts[-1].left_bytes if migration.counts else 0
-        if effort != self._effort or left_bytes < _FRESH_START * self._stuck_bytes:
-            self.stalled_s = 0.0
-        elif migration.stalled:
-            self.stalled_s += elapsed_s - self._seen_at_s
-        if not self.stalled_s:
-            self._stuck_bytes = left_bytes
-        self._effort, self._seen_at_s = effort, elapsed_s
+        if migration.counts:
+            self._measure_stall(migration, pause_ms)
         rate = self._measure_steady_rate(migration)
         self.is_too_slow = rate is not None and cannot_arrive(migration, rate, self._unsent_bytes)
+
+    def _measure_stall(self, migration: Migration, pause_ms: int) -> None:
+        count, effort = migration.counts[-1], (pause_ms, migration.throttle_percent)
+        if effort != self._effort:
+            self.stalled_s, self._stuck_bytes = 0.0, 0
+        elif count.left_bytes < _FRESH_START * self._stuck_bytes:
+            self.stalled_s, self._stuck_bytes = 0.0, count.left_bytes
+        elif migration.stalled:
+            self.stalled_s += count.at_s - self._counted_at_s
+            self._stuck_bytes = self._stuck_bytes or count.left_bytes
+        self._effort, self._counted_at_s = effort, count.at_s
 
     def _measure_steady_rate(self, migration: Migration) -> int | None:
         """Return the best rate of the last `RATE_WINDOW_S`, or `None` if less was observed."""
@@ -95,7 +102,8 @@ def allowed_pause_ms(vm: VM, migration: Migration, budget_ms: int) -> int:
 def must_abort(vm: VM, migration: Migration, stalled_s: float) -> bool:
     """Return whether the copy has stalled for too long, or is about to time out."""
     spare_s = _spare_s(vm, migration)
-    is_hopeless = migration.stalled and stalled_s > max(PATIENCE_S, STEPS * _step_s(migration))
+    steps_s = (STEPS - 0.5) * _step_s(migration)  # The steps are not quite equally long.
+    is_hopeless = migration.stalled and stalled_s > max(PATIENCE_S, steps_s)
     return is_hopeless or (spare_s is not None and spare_s <= 0)
 
 
@@ -146,7 +154,8 @@ def explain_abort(migration: Migration, budget_ms: int) -> tuple[str, str]:
         )
     needed_ms = needed_downtime_ms(migration)
     has_no_end = len(migration.counts) > 1 and migration.eta_s is None
-    if has_no_end and needed_ms is not None and needed_ms > budget_ms:
+    is_too_busy = has_no_end and not is_guest_calm(migration)
+    if is_too_busy and needed_ms is not None and needed_ms > budget_ms:
         why, needed = f"it could not converge with {pause_text(budget_ms)}", pause_text(needed_ms)
         fix = f"allow {needed} of downtime with --max-pause {needed_ms}ms"
         if needed_ms > LONGEST_DOWNTIME_MS:

@@ -2,7 +2,8 @@
 
 The first pass sends all memory. From then on, QEMU counts what the guest has dirtied: after each
 pass, and with auto-converge since 9.2 also every five seconds. Only at such a count is the memory
-left known, so the trend is drawn through these moments.
+left known, so the trend is drawn through these moments. A change of the guest's load shows no
+sooner than at the next one.
 
 libvirt's other figures mislead. Its iteration may be a count instead of a pass, its rate is that of
 compressed bytes, and its dirty rate takes a page once per count, however often it is written.
@@ -27,8 +28,14 @@ _FALLS_CLEARLY = 0.1
 end, only a clear fall counts."""
 _FALLS_FAST = 0.3
 """A rising throttle would shorten any slower fall by too much to foresee its end."""
-_STEADY = 2.0
-"""A trend gives a time to the end if both spans agree within this factor."""
+_STEADY = 1.5
+"""A trend gives a time to the end if the latest fall and the one before agree within this factor.
+Otherwise the guest's load has changed, and it is not known yet by how much."""
+_CALM = 0.5
+"""A guest that has dirtied less than this share of the rate does not keep the copy from ending."""
+_RECOUNT_SOONEST_S = 3.5
+_RECOUNT_LATEST_S = 10.0
+"""When a count within a pass is seen, from the one before. A busy node delays both."""
 _SMOOTHING_S = 2.0
 _MOSTLY_EMPTY = 8
 """QEMU is skipping memory if it gets through this many times as much as it sends."""
@@ -44,7 +51,10 @@ def track_passes(previous: Migration | None, migration: Migration) -> Migration:
     if count := _find_count(previous, migration):
         counts = (*_drop_old_counts(counts, count.at_s), count)
     dirty_rate = migration.dirty_rate_bytes_per_s if counts else None
-    return _judge_trend(replace(migration, counts=counts, dirty_rate_bytes_per_s=dirty_rate))
+    judged = _judge_trend(replace(migration, counts=counts, dirty_rate_bytes_per_s=dirty_rate))
+    if count is None and previous is not None and not previous.stalled:
+        return replace(judged, stalled=False)  # Only a count shows a stall, not a wavering rate.
+    return judged
 
 
 def _is_same_copy(previous: Migration, migration: Migration) -> bool:
@@ -81,8 +91,9 @@ def _find_count(previous: Migration | None, migration: Migration) -> DirtyCount 
     last = previous.counts[-1] if previous and previous.counts else None
     counted = iteration - (previous.iteration or 1) if previous else 0
     was_left = (previous.remaining_bytes or 0) if previous else 0
-    if last is not None and not counted and remaining <= was_left:
-        return None  # QEMU 11.1 keeps its iteration when it counts within a pass.
+    keeps_iteration = not counted and _has_counted_within_pass(previous, migration)
+    if last is not None and not counted and not keeps_iteration and remaining <= was_left:
+        return None
     rate = migration.steady_rate_bytes_per_s or migration.rate_bytes_per_s or 1
     since_bytes = _find_sent_since_count(previous, migration)
     at_s = (migration.elapsed_s or 0.0) - since_bytes / rate
@@ -91,7 +102,34 @@ def _find_count(previous: Migration | None, migration: Migration) -> DirtyCount 
         passes = last.passes + counted
     elif last is not None:
         passes = last.passes + (at_s - last.at_s) * rate / max(1, last.left_bytes)
-    return DirtyCount(at_s, remaining + since_bytes, passes, migration.throttle_percent)
+    left_bytes = remaining + since_bytes
+    return DirtyCount(at_s, left_bytes, passes, migration.throttle_percent, keeps_iteration)
+
+
+def _has_counted_within_pass(previous: Migration | None, migration: Migration) -> bool:
+    """Return whether QEMU has made one of its regular counts without raising its iteration."""
+    if previous is None or not previous.counts:
+        return False
+    last = previous.counts[-1]
+    since_s = (migration.elapsed_s or 0.0) - last.at_s
+    if since_s < _RECOUNT_SOONEST_S:
+        return False  # The figures of one count do not all change at the same moment.
+    remaining, was_left = migration.remaining_bytes or 0, previous.remaining_bytes or 0
+    if remaining > was_left:
+        return True
+    # A calm guest adds less than is sent between two samples, but each count sets the dirty rate.
+    dirty_rates = {previous.dirty_rate_bytes_per_s, migration.dirty_rate_bytes_per_s}
+    if None not in dirty_rates and len(dirty_rates) > 1:
+        return True
+    # A guest that is idle, or writes very evenly, gets the same dirty rate again.
+    is_overdue = last.keeps_iteration and since_s > _RECOUNT_LATEST_S
+    return is_overdue and remaining < was_left and is_guest_calm(migration)
+
+
+def is_guest_calm(migration: Migration) -> bool:
+    """Return whether the last count has found that the guest dirties much less than is sent."""
+    dirty_rate, rate = migration.dirty_rate_bytes_per_s, migration.steady_rate_bytes_per_s
+    return dirty_rate is not None and dirty_rate < _CALM * (rate or 0)
 
 
 def _find_sent_since_count(previous: Migration | None, migration: Migration) -> int:
@@ -123,25 +161,42 @@ def _judge_trend(migration: Migration) -> Migration:
     last_pass_bytes = (migration.rate_bytes_per_s or 0) * QEMU_PAUSE_MS / 1000
     if last.left_bytes <= last_pass_bytes:
         return replace(unjudged, eta_s=round(rest_s, 1))
-    trend, latest = _measure_fall(counts, _TREND_S), _measure_fall(counts, _LATEST_S)
+    trend = _measure_fall(_go_back(counts, _TREND_S), last)
+    latest = _measure_fall(_go_back(counts, _LATEST_S), last)
     if trend is None or latest is None:
         return unjudged
     if trend < _FALLS * rate and latest < _FALLS_CLEARLY * rate:
-        return replace(unjudged, stalled=True)
+        return replace(unjudged, stalled=not is_guest_calm(migration))
     is_throttle_rising = counts[0].throttle_percent != migration.throttle_percent
-    is_steady = trend / _STEADY <= latest <= trend * _STEADY
-    if not is_steady or trend < (_FALLS_FAST if is_throttle_rising else _FALLS_CLEARLY) * rate:
+    fall = _find_steady_fall(counts, rate)
+    if fall is None or fall < (_FALLS_FAST if is_throttle_rising else _FALLS_CLEARLY) * rate:
         return unjudged
-    end_s = last.at_s + (last.left_bytes - last_pass_bytes) / trend + QEMU_PAUSE_MS / 1000
+    end_s = last.at_s + (last.left_bytes - last_pass_bytes) / fall + QEMU_PAUSE_MS / 1000
     return replace(unjudged, eta_s=round(max(rest_s, end_s - (migration.elapsed_s or 0.0)), 1))
 
 
-def _measure_fall(counts: Sequence[DirtyCount], span_s: float) -> float | None:
-    """Return by how many bytes a second the memory left has fallen, over at least this span if the
-    counts reach that far back; `None` with a single count."""
-    last = counts[-1]
-    older = [each for each in counts if each.at_s <= last.at_s - span_s]
-    first = older[-1] if older else counts[0]
+def _find_steady_fall(counts: Sequence[DirtyCount], rate: int) -> float | None:
+    """Return how fast the memory left is going to fall; `None` while the load is changing."""
+    last, middle = counts[-1], _go_back(counts, _LATEST_S)
+    first = _go_back(counts[: counts.index(middle) + 1], _LATEST_S)
+    before, latest = _measure_fall(first, middle), _measure_fall(middle, last)
+    if before is None or latest is None:
+        return latest
+    if before / _STEADY <= latest <= before * _STEADY:
+        return _measure_fall(first, last)
+    if latest >= rate / _STEADY:
+        return latest  # The guest has calmed down, and no fall can be much faster than this.
+    return None
+
+
+def _go_back(counts: Sequence[DirtyCount], span_s: float) -> DirtyCount:
+    """Return the newest count that is at least this much older than the last, or else the first."""
+    older = [each for each in counts if each.at_s <= counts[-1].at_s - span_s]
+    return older[-1] if older else counts[0]
+
+
+def _measure_fall(first: DirtyCount, last: DirtyCount) -> float | None:
+    """Return by how many bytes a second the memory left has fallen; `None` for one moment."""
     if first.at_s >= last.at_s:
         return None
     return (first.left_bytes - last.left_bytes) / (last.at_s - first.at_s)

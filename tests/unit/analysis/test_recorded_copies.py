@@ -18,6 +18,7 @@ from backends.clusters.hypervisor import stats
 from backends.model.cluster import VM, Cluster, Migration, Phase, VMState
 from backends.model.replace import replace
 from backends.model.vm_settings import VMSettings
+from recordings.loads import LOADS
 from support.recordings import list_recordings, read_recording
 
 MEMORY = 64 << 30
@@ -27,6 +28,9 @@ RECORDINGS = {name: read_recording(name) for name in list_recordings()}
 FINISHED = [name for name, each in RECORDINGS.items() if each.status == "completed"]
 ENDLESS = [name for name in RECORDINGS if name not in FINISHED]
 STEADY = [name for name in FINISHED if name.startswith(("db-", "even-", "slow-"))]
+CHANGING = [name for name, each in RECORDINGS.items() if LOADS[each.load].change]
+CUT_SHORT = ("hot-large-10g-7.2", "wakes-10g-converge-7.2")
+"""These recordings end too early for an abort. Their passes are long, and so is each step."""
 
 
 def guest(name, timeout_s):
@@ -68,12 +72,13 @@ def find_abort(name, timeout_s, every=1):
 @pytest.mark.parametrize("every", [1, 3])
 @pytest.mark.parametrize("name", FINISHED)
 def test_a_copy_that_finishes_is_not_aborted(name, every):
-    assert find_abort(name, RECORDINGS[name].took_s + 10, every) is None
+    """With little time, the pause is raised at once, so a stall is given up sooner."""
+    timeout_s = LONG_TIMEOUT_S if name in CHANGING else RECORDINGS[name].took_s + 10
+    assert find_abort(name, timeout_s, every) is None
 
 
-@pytest.mark.parametrize("name", [name for name in ENDLESS if "large" not in name])
+@pytest.mark.parametrize("name", [name for name in ENDLESS if name not in CUT_SHORT])
 def test_a_copy_that_never_finishes_is_aborted_long_before_its_timeout(name):
-    """The recording of the large one ends before three of its passes have stalled."""
     last = find_abort(name, LONG_TIMEOUT_S)
     assert last.stalled
     if "auto-converge" in RECORDINGS[name].options:
@@ -85,12 +90,61 @@ def test_every_copy_is_aborted_before_a_timeout_that_it_would_miss(name):
     assert find_abort(name, 0.9 * RECORDINGS[name].took_s).deadline_s > 1
 
 
-@pytest.mark.parametrize("name", FINISHED)
+@pytest.mark.parametrize("name", [name for name in FINISHED if name not in CHANGING])
 def test_a_copy_whose_memory_falls_is_not_called_stalled(name):
     """Only bursts of writes keep the memory left from falling, and only while they last."""
     stalled = [each for each in follow(name) if each.stalled]
     assert not stalled or name.startswith("bursts-")
     assert all(each.pass_bytes[-1] > 0.98 * each.pass_bytes[-2] for each in stalled)
+
+
+def follow_new_load(name, every):
+    """The states from when QEMU has counted a whole period of the guest's new load."""
+    recording = RECORDINGS[name]
+    change_s, _ = LOADS[recording.load].change
+    later = [each for each in follow(name, every=every) if each.elapsed_s > change_s]
+    if "auto-converge" in recording.options and recording.qemu != "7.2":
+        return [each for each in later if each.elapsed_s > change_s + 12]
+    return [each for each in later if each.iteration >= later[0].iteration + 2]
+
+
+@pytest.mark.parametrize("every", [1, 3])
+@pytest.mark.parametrize("name", CHANGING)
+def test_the_judgement_follows_a_change_of_the_load(name, every):
+    seen, took_s = follow_new_load(name, every), RECORDINGS[name].took_s
+    if name in ENDLESS:
+        assert all(each.eta_s is None for each in seen)
+        assert next(each for each in seen if each.stalled).elapsed_s < seen[0].elapsed_s + 10
+        assert sum(each.stalled for each in seen) > 0.7 * len(seen)  # Rare samples add noise.
+        return
+    assert not any(each.stalled for each in seen)
+    for each in seen:
+        real_s = took_s - each.elapsed_s
+        if real_s > 22:  # A few short passes may be over before they show a trend.
+            assert each.eta_s is not None
+        if each.eta_s is not None:
+            assert 0.75 * real_s - 1 < each.eta_s < 1.25 * real_s + 1
+
+
+@pytest.mark.parametrize("name", [name for name in RECORDINGS if name.endswith("converge-11.1")])
+def test_no_copy_is_stalled_beside_a_low_dirty_rate_or_far_below_where_it_is_stuck(name):
+    for each in (each for each in follow(name) if each.stalled):
+        rate = each.steady_rate_bytes_per_s
+        assert each.dirty_rate_bytes_per_s > rate / 3
+        assert each.remaining_bytes > each.pass_bytes[-1] - 12 * rate
+
+
+@pytest.mark.parametrize("name", ["hot-10g-7.2", "wakes-10g-7.2", "wakes-10g-10.0"])
+def test_a_stalled_copy_is_given_up_only_at_a_count(name):
+    """In between, nobody can tell whether the guest has calmed down."""
+    last = find_abort(name, LONG_TIMEOUT_S)
+    assert last.elapsed_s - last.counts[-1].at_s < 1
+
+
+def test_a_guest_that_has_calmed_down_too_late_is_advised_a_longer_timeout():
+    for name, at_s in (("calms-10g-converge-11.1", 220), ("eases-10g-converge-7.2", 180)):
+        last = next(each for each in follow(name) if each.elapsed_s > at_s)
+        assert "longer timeout" in explain_abort(last, 500)[1]
 
 
 @pytest.mark.parametrize("name", STEADY)
@@ -113,7 +167,7 @@ def test_no_bound_is_false(name):
             assert left.least_s <= RECORDINGS[name].took_s - each.elapsed_s
 
 
-@pytest.mark.parametrize("name", FINISHED)
+@pytest.mark.parametrize("name", [name for name in FINISHED if name not in CHANGING])
 def test_check_announces_no_reboot_that_does_not_come(name):
     timeout_s = 1.5 * RECORDINGS[name].took_s + 10
     vm = guest(name, timeout_s)
