@@ -48,6 +48,13 @@ class DirtyCount(Struct, frozen=True):
     throttle_percent: int | None = None
     keeps_iteration: bool = False
     """Whether QEMU has counted without raising its iteration, as 11.1 does within a pass."""
+    lowest_bytes: int | None = None
+    """How far the memory left had fallen since the copy first stalled; `None` if it never has."""
+
+    @property
+    def is_setback(self) -> bool:
+        """Whether the copy had got further after a stall, and the guest has undone that."""
+        return self.lowest_bytes is not None and self.left_bytes > self.lowest_bytes
 
 
 class GuestSample(Struct, frozen=True):

@@ -22,8 +22,8 @@ RATE_WINDOW_S = 30.0
 """A rate has to hold for this long before a copy is given up for it."""
 _FRESH_START = 0.9
 """A stall is forgotten once the memory left has fallen to this share. A smaller fall may be chance,
-and only interrupts it. So does a fall that gets no further than an earlier one, since a guest that
-writes in bursts would undo it again."""
+and only interrupts it. Each fall has to get that much further than the one before, since a guest
+that writes in bursts undoes it again."""
 _ABORT_S = 5.0
 _GUARDED_ABORT_S = 15.0
 """Without `on-fail=block`, the VM has to be put into maintenance first."""
@@ -34,8 +34,8 @@ class CopyMeter:
 
     def __init__(self, vm: VM, resident_bytes: int | None) -> None:
         self.stalled_s = 0.0
-        """For how long the copy has stalled with the present pause and throttle. It grows only at a
-        count, because the guest may have calmed down since the last one."""
+        """For how long the copy has stalled, or been set back, with the present pause and
+        throttle. It grows only at a count, because the guest may have calmed down since."""
         self.is_too_slow = False
         """Whether the copy is unlikely to finish at the best rate of the last `RATE_WINDOW_S`."""
         self._effort: tuple[int, int | None] | None = None
@@ -57,7 +57,7 @@ class CopyMeter:
             self.stalled_s, self._stuck_bytes = 0.0, 0
         elif count.left_bytes < _FRESH_START * self._stuck_bytes:
             self.stalled_s, self._stuck_bytes = 0.0, count.left_bytes
-        elif migration.stalled:
+        elif migration.stalled or count.is_setback:
             self.stalled_s += count.at_s - self._counted_at_s
             self._stuck_bytes = self._stuck_bytes or count.left_bytes
         self._effort, self._counted_at_s = effort, count.at_s

@@ -102,8 +102,24 @@ def _find_count(previous: Migration | None, migration: Migration) -> DirtyCount 
         passes = last.passes + counted
     elif last is not None:
         passes = last.passes + (at_s - last.at_s) * rate / max(1, last.left_bytes)
-    left_bytes = remaining + since_bytes
-    return DirtyCount(at_s, left_bytes, passes, migration.throttle_percent, keeps_iteration)
+    return DirtyCount(
+        at_s,
+        remaining + since_bytes,
+        passes,
+        migration.throttle_percent,
+        keeps_iteration,
+        _find_lowest(previous),
+    )
+
+
+def _find_lowest(previous: Migration | None) -> int | None:
+    """Return the lowest count that was no stall, of those since the first stall."""
+    if previous is None or not previous.counts:
+        return None
+    last = previous.counts[-1]
+    if last.lowest_bytes is None:
+        return previous.total_bytes if previous.stalled else None
+    return last.lowest_bytes if previous.stalled else min(last.lowest_bytes, last.left_bytes)
 
 
 def _has_counted_within_pass(previous: Migration | None, migration: Migration) -> bool:
@@ -167,6 +183,8 @@ def _judge_trend(migration: Migration) -> Migration:
         return unjudged
     if trend < _FALLS * rate and latest < _FALLS_CLEARLY * rate:
         return replace(unjudged, stalled=not is_guest_calm(migration))
+    if last.is_setback:
+        return unjudged  # The guest writes in bursts, and may undo this fall too.
     is_throttle_rising = counts[0].throttle_percent != migration.throttle_percent
     fall = _find_steady_fall(counts, rate)
     if fall is None or fall < (_FALLS_FAST if is_throttle_rising else _FALLS_CLEARLY) * rate:

@@ -141,6 +141,13 @@ def test_a_stalled_copy_is_given_up_only_at_a_count(name):
     assert last.elapsed_s - last.counts[-1].at_s < 1
 
 
+@pytest.mark.parametrize("name", ["dma-bursts-10g-converge-10.0", "dma-bursts-10g-converge-11.1"])
+def test_a_guest_that_undoes_each_fall_is_soon_promised_no_end_and_given_up(name):
+    seen = [each for each in follow(name) if each.throttle_percent == 99]
+    assert sum(each.eta_s is not None for each in seen) < 0.1 * len(seen)
+    assert find_abort(name, LONG_TIMEOUT_S).elapsed_s < seen[0].elapsed_s + 120
+
+
 def test_a_guest_that_has_calmed_down_too_late_is_advised_a_longer_timeout():
     for name, at_s in (("calms-10g-converge-11.1", 220), ("eases-10g-converge-7.2", 180)):
         last = next(each for each in follow(name) if each.elapsed_s > at_s)
