@@ -28,8 +28,9 @@ _MOST_UNKNOWN = 3
 def adjust_verdict(cluster: Cluster, verdict: Verdict, report: Report) -> Verdict:
     """If a live migration in a verdict is expected to fail, add why, and which guests would reboot.
 
-    The actions stay as the scheduler predicted them. What the doctor could not find out is marked
-    as not checked. A move that would lose data is refused, be it live or with a restart.
+    The actions stay as the scheduler predicted them, except that a harmful migration becomes a
+    restart. What the doctor could not find out is marked as not checked. A move that would lose
+    data is refused, be it live or with a restart.
     A timeout that is too short does not count where the move makes it longer.
     """
     if verdict.kind is not VerdictKind.REFUSED:
@@ -38,6 +39,7 @@ def adjust_verdict(cluster: Cluster, verdict: Verdict, report: Report) -> Verdic
             return replace(
                 verdict, kind=VerdictKind.REFUSED, reasons=lost, reboots=(), returns_to=None
             )
+        verdict = plan_restarts(verdict, report)
         if (
             unchecked := list_unchecked(
                 report, (a for a in verdict.actions if cluster.vm(a.resource))
@@ -75,6 +77,47 @@ def adjust_verdict(cluster: Cluster, verdict: Verdict, report: Report) -> Verdic
         reboots=tuple(dict.fromkeys((*verdict.reboots, *stopped))),
         expected_failures=tuple(failing),
         busy=tuple(busy),
+    )
+
+
+def find_harm(report: Report, action: Action) -> Finding | None:
+    """Return how this live migration would harm its guest, if a restart would spare it that."""
+    if action.kind is not ActionKind.MIGRATE or action.is_blocked:
+        return None
+    return next((each for each in failures(report, action) if each.impact.needs_restart), None)
+
+
+def describe_harm(whom: str, harm: Finding) -> str:
+    return with_reason(f"a live migration would harm {whom}", in_words(harm))
+
+
+def restart_harmed(report: Report, action: Action) -> Action:
+    """Return a restart in place of a harmful migration, and any other action as it is."""
+    if (harm := find_harm(report, action)) is None:
+        return action
+    reason = describe_harm("it", harm)
+    return replace(action, kind=ActionKind.MOVE, reason=reason, avoids_harm=True)
+
+
+def plan_restarts(verdict: Verdict, report: Report) -> Verdict:
+    """Return the verdict with a restart in place of each harmful migration."""
+    harms = {action: harm for action in migrations(verdict) if (harm := find_harm(report, action))}
+    if not harms:
+        return verdict
+    reasons = []
+    for action, harm in harms.items():
+        vm = action.resource
+        reasons.append(f"{describe_harm(vm, harm)}; {harm.why}")
+        reasons.append(f"{vm} would be shut down and started on {action.target} instead")
+    outdated = {text for action, text in verdict.along if action in harms}
+    restarted = [action.resource for action in harms]
+    is_own = not {*restarted}.isdisjoint(verdict.vms)
+    return replace(
+        verdict,
+        kind=VerdictKind.REBOOT if is_own else verdict.kind,
+        reasons=(*reasons, *(each for each in verdict.reasons if each not in outdated)),
+        actions=tuple(restart_harmed(report, each) for each in verdict.actions),
+        reboots=tuple(dict.fromkeys((*verdict.reboots, *restarted))),
     )
 
 
@@ -221,13 +264,8 @@ def _of_the_cluster(finding: Finding) -> bool:
 
 def _reasons(vm: VM, action: Action, bad: tuple[Finding, ...]) -> Iterator[str]:
     first, *others = bad
-    harm = next((finding for finding in bad if finding.effect is Effect.HARMS), None)
-    if harm is not None:
-        yield with_reason(f"the migration would harm {vm.id}", in_words(harm)) + f"; {harm.why}"
-        others = [finding for finding in bad if finding is not harm]
-    else:
-        follows = _on_fail_text(vm, action, bad)
-        yield with_reason(f"the migration of {vm.id} would fail", in_words(first)) + f"; {follows}"
+    follows = _on_fail_text(vm, action, bad)
+    yield with_reason(f"the migration of {vm.id} would fail", in_words(first)) + f"; {follows}"
     for finding in others:
         yield with_label("also", in_words(finding))
 
@@ -258,11 +296,9 @@ def _arrives(bad: tuple[Finding, ...]) -> bool:
 
 
 def _stopped(cluster: Cluster, vm: VM, action: Action, bad: tuple[Finding, ...]) -> tuple[str, ...]:
-    """The VMs whose guests would stop or come to harm."""
+    """The VMs whose guests would stop."""
     arrives = _arrives(bad)
     on_fail = vm.migrate_from_on_fail if arrives else vm.migrate_to_on_fail
-    if any(finding.effect is Effect.HARMS for finding in bad):
-        return (vm.id,)
     if on_fail == "block":
         return ()
     if on_fail == "fence":

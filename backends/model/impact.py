@@ -22,7 +22,8 @@ class Effect(StrEnum):
     ARRIVING_FAILS = "arriving fails"
     """migrate_from fails when the guest already runs on the target."""
     HARMS = "harms"
-    """The migration completes, but the guest crashes or its data is lost."""
+    """Pacemaker migrates the guest, which then crashes or loses data. Unless the start loses
+    something too, vmferry restarts the guest instead, with consent."""
     UNKNOWN = "unknown"
 
 
@@ -86,7 +87,13 @@ class Impact(Struct, frozen=True):
 
     @property
     def migration_loses(self) -> bool:
-        return self.migration is Effect.HARMS and bool(self.lost)
+        """Whether a migration loses something, and a restart would not spare it."""
+        return self.migration is Effect.HARMS and self.start_loses
+
+    @property
+    def needs_restart(self) -> bool:
+        """Whether a migration harms the guest, and a restart spares it that."""
+        return self.migration is Effect.HARMS and not self.start_loses
 
     @property
     def start_loses(self) -> bool:

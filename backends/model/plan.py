@@ -132,6 +132,9 @@ class Action(Struct, frozen=True):
     source: str | None = None
     target: str | None = None
     reason: str | None = None
+    avoids_harm: bool = False
+    """Whether it is a restart that vmferry arranges, where Pacemaker would harm the guest by a live
+    migration."""
 
     def __str__(self) -> str:
         if self.kind is ActionKind.FENCE:
@@ -164,7 +167,7 @@ class Action(Struct, frozen=True):
     @property
     def what(self) -> Action:
         """Return the action without its reason, whose wording may differ each time."""
-        return replace(self, reason=None)
+        return replace(self, reason=None, avoids_harm=False)
 
 
 Transition = tuple[Action, ...]
@@ -293,10 +296,13 @@ class Verdict(Struct, frozen=True):
 
     def no_worse_than(self, other: Verdict) -> bool:
         """Return whether this verdict has no effect beyond those of the other verdict."""
+        known = {action.what for action in other.actions}
+        # The scheduler predicts a migration where vmferry arranges a restart.
+        known |= {replace(a.what, kind=ActionKind.MIGRATE) for a in other.actions if a.avoids_harm}
         return (
             self.kind.rank <= other.kind.rank
             and set(self.reboots) <= set(other.reboots)
-            and {action.what for action in self.actions} <= {a.what for a in other.actions}
+            and {action.what for action in self.actions} <= known
         )
 
     def restarts(self, vm: str) -> bool:

@@ -158,6 +158,7 @@ def _with_consent(run: Run, proposal: AnyProposal, consent: Consent) -> Run:
     return replace(
         run,
         unchecked=unchecked,
+        findings=work.facts.report,
         terms=proposal.migrations.terms,
         forecasts=proposal.migrations.safeguards.forecasts,
         overcommitted=[each.resource for each in work.actions if each.target in consent.overfilled],

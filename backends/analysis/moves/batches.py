@@ -16,6 +16,7 @@ from backends.analysis.moves.ties import list_joint_moves
 from backends.analysis.op_history import ran_on_before
 from backends.model.cluster import VM, Cluster
 from backends.model.commands import constraint_commands, edit_marks, history_commands
+from backends.model.commands.resource_commands import forbid_migration
 from backends.model.plan import Action, ActionKind, Command
 
 AT_ONCE = 2
@@ -83,6 +84,11 @@ def list_move_edits(
         bans = list_bans(vm, targets[vm.id])
         lifts += [constraint_commands.delete_constraint(ban.id) for ban in bans]
     return edit_marks.together("move", (move, *lifts)) if lifts else (move,)
+
+
+def list_restart_edits(actions: Iterable[Action]) -> tuple[Command, ...]:
+    """Return the edits without which Pacemaker would make these restarts live migrations."""
+    return tuple(dict.fromkeys(forbid_migration(a.resource) for a in actions if a.avoids_harm))
 
 
 def move_commands(

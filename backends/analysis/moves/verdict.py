@@ -42,7 +42,7 @@ from backends.model.cluster import (
     VMState,
 )
 from backends.model.cluster_shell import in_shell
-from backends.model.commands import constraint_commands, history_commands
+from backends.model.commands import constraint_commands, history_commands, resource_commands
 from backends.model.overview import Memory
 from backends.model.plan import Action, ActionKind, Plan, Prediction, Verdict, VerdictKind
 from backends.model.replace import replace
@@ -477,6 +477,8 @@ def _describe_steps(vm: VM, verdict: Verdict, *, keep: bool) -> Iterator[str]:
             yield f"remove {lifted.id}, so that {vm.id} can run on {lifted.node} again"
     if ran_on_before(vm, verdict.node):
         yield history_commands.clear_node_history(vm.id, verdict.node).purpose
+    if any(each.avoids_harm and each.resource == vm.id for each in verdict.actions):
+        yield resource_commands.forbid_migration(vm.id).purpose
     yield f"set a constraint: {vm.id} prefers {verdict.node}"
     if vm.id in verdict.expected_failures:
         yield f"Pacemaker tries to migrate {vm.id} live to {verdict.node}; that is expected to fail"

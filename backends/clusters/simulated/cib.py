@@ -210,7 +210,9 @@ def list_meta_sets(state: State, name: str) -> dict[str, Mapping[str, str]]:
 
 
 def _list_meta(guest: Guest) -> dict[str, str]:
-    meta = {"allow-migrate": "true"} if guest.allow_migrate else {}
+    meta = {}
+    if guest.allow_migrate or guest.forbids_migration:
+        meta["allow-migrate"] = "true" if guest.allow_migrate else "false"
     if guest.target_role is not None:
         meta["target-role"] = guest.target_role
     if guest.shutdown_mark is not None:

@@ -289,7 +289,7 @@ def _meta(state: State, guest: Guest, name: str, value: str | None) -> CommandRe
         guest.maintenance = true
         guest.maintenance_spelling = value if value and true else "true"
     elif name == "allow-migrate":
-        guest.allow_migrate = true
+        guest.allow_migrate, guest.forbids_migration = true, not true and value is not None
     elif name == "is-managed":
         guest.managed = true or value is None
     elif name == "target-role":

@@ -187,6 +187,8 @@ class Guest(Struct):
     dirty_rate_bytes_per_s: float
     working_set_bytes: float
     allow_migrate: bool = True
+    forbids_migration: bool = False
+    """Whether `allow-migrate` is false, and not just missing."""
     description: str | None = None
     tags: tuple[str, ...] = ()
     group: str | None = None

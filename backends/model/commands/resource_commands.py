@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from backends.model.commands.edit_marks import for_now, permanent
+from backends.model.commands.edit_marks import for_now, permanent, together
 from backends.model.meaning import Meaning, Verb
 from backends.model.plan import Command
+from backends.model.record import ALLOW_MIGRATE
 from backends.model.replace import replace
 
 MAINTENANCE = "maintenance"
@@ -59,6 +60,14 @@ def hold(resource: str, cause: str, why: str = "") -> Command:
 def release(resource: str, before: str | None) -> Command:
     """End a `hold`. If a colleague has written the attribute since, that value stays."""
     return permanent(restore_maintenance(resource, before))
+
+
+def forbid_migration(vm: str) -> Command:
+    """Let Pacemaker move the VM only by a restart, until the operation reverts that. As part of a
+    named write, it is never sent without its record."""
+    purpose = f"set {ALLOW_MIGRATE}=false on {vm} until it has moved"
+    command = replace(set_meta(vm, ALLOW_MIGRATE, "false"), purpose=purpose)
+    return together("restart", [for_now(command)])[0]
 
 
 def set_parameter(vm: str, name: str, value: str) -> Command:

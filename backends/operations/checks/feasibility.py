@@ -17,7 +17,9 @@ from backends.analysis.stops import why_start_fences
 from backends.backend import Backend
 from backends.doctor.advice import (
     are_running_jobs,
+    describe_harm,
     failures,
+    find_harm,
     in_words,
     list_unchecked,
     why_data_is_lost,
@@ -113,11 +115,13 @@ async def require_live(
     *,
     does_not_fit: Collection[str] = (),
     unchecked: Collection[str] = (),
+    restarted: Collection[str] = (),
 ) -> None:
     """Raise `Refused` if fresh checks on the nodes show that migrating these VMs to their targets
-    would fail or lose data. Report what could not be checked.
+    would fail, harm a guest or lose data. Report what could not be checked.
 
-    `confirmed`: the VMs that are refused only for the sake of their data.
+    `confirmed`: the VMs whose migration may fail.
+    `restarted`: the VMs that move by a restart, so that no migration can harm them.
     `does_not_fit`: the VMs whose plan says that the target has too little memory.
     `unchecked`: the VMs that may move without an answer about their data. Raises `Refused`.
     """
@@ -132,6 +136,8 @@ async def require_live(
             raise Refused(loss, fix="repair the storage first: see `vmferry doctor`")
     for move in moves:
         vm = move.resource
+        if vm not in restarted:
+            require_harmless(findings, move)
         if vm not in confirmed:
             _require_no_fault(findings, move, needs_room=vm not in does_not_fit)
         doubts = list_unchecked(findings, [move])
@@ -141,12 +147,23 @@ async def require_live(
             report(Progress(vm, Stage.PREPARING, f"not checked: {doubt}", is_note=True))
 
 
+async def examine_migrations(backend: Backend, actions: Iterable[Action]) -> Report:
+    """Ask the nodes about the live migrations among these actions."""
+    moves = find_moves(backend.cluster, (a for a in actions if a.kind is ActionKind.MIGRATE))
+    return await _update_report(backend, moves, Report(())) if moves else Report(())
+
+
+def require_harmless(report: Report, action: Action) -> None:
+    """Raise `MoveRefused` if this is a live migration that would harm its guest."""
+    if harm := find_harm(report, action):
+        vm = action.resource
+        raise MoveRefused(vm, describe_harm(vm, harm), fix="review the new plan")
+
+
 async def find_busy(backend: Backend, actions: Iterable[Action]) -> dict[str, GuestBusy]:
     """Ask which of these migrations have to wait for a job, such as a backup."""
     moves = find_moves(backend.cluster, (a for a in actions if a.kind is ActionKind.MIGRATE))
-    if not moves:
-        return {}
-    report = await _update_report(backend, moves, Report(()))
+    report = await examine_migrations(backend, moves)
     busy = {}
     for move in moves:
         faults = failures(report, move)

@@ -337,6 +337,7 @@ async def _find_move_fault(
             {*may_fail, *release.stoppable},
             does_not_fit=targets,
             unchecked=release.unchecked,
+            restarted=targets.keys() - live,
         )
     except Refused as error:
         return error.what

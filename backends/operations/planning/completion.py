@@ -35,6 +35,7 @@ from backends.operations.planning.proposal import (
     Proposal,
     Remark,
 )
+from backends.operations.planning.restarts import add_restarts
 from backends.operations.states import require_vm
 
 
@@ -48,14 +49,10 @@ async def complete(draft: Proposal[P]) -> Proposal[P]:
     if draft.refusal is not None:
         return add_refused_rows(draft)
 
-    # All three wait for the cluster, so they run at the same time.
-    reading = asyncio.create_task(_read_facts(draft))
-    facts, audit, draft = await asyncio.gather(
-        reading,
-        _audit_moves(draft, reading),
-        add_safeguards(_adopt_abandoned_records(draft), reading),
-    )
-    draft = _with_facts(draft, facts)
+    facts, audit, guarded = await _examine(draft)
+    if facts.refusal is None and (restarting := await add_restarts(draft, facts.report)):
+        facts, audit, guarded = await _examine(restarting)
+    draft = _with_facts(guarded, facts)
 
     # The harm is judged for the cluster as it will be once the safeguards are in place.
     cluster = with_on_fail_block(draft.context.backend.cluster, draft.migrations.protected)
@@ -77,6 +74,17 @@ async def complete(draft: Proposal[P]) -> Proposal[P]:
     )
     words = draft.stakes.words or _list_words(cluster, proposal)
     return replace(proposal, briefing=briefing, stakes=replace(proposal.stakes, words=words))
+
+
+async def _examine(draft: Proposal[P]) -> tuple[Judgement, AuditChange, Proposal[P]]:
+    """Return what the nodes and the audit say of the draft, and the draft with its safeguards. All
+    three wait for the cluster, so they run at the same time."""
+    reading = asyncio.create_task(_read_facts(draft))
+    return await asyncio.gather(
+        reading,
+        _audit_moves(draft, reading),
+        add_safeguards(_adopt_abandoned_records(draft), reading),
+    )
 
 
 def _with_facts(draft: Proposal[P], facts: Judgement) -> Proposal[P]:

@@ -25,6 +25,7 @@ from backends.model.findings import Code, Doubt, Report, Topic
 from backends.model.impact import Effect
 from backends.model.plan import Action, ActionKind, Verdict, VerdictKind
 from backends.model.replace import replace
+from backends.model.text import some_of
 from backends.operations.checks.feasibility import find_moves
 from backends.operations.checks.libvirt_down import (
     warn_of_unknown,
@@ -131,6 +132,7 @@ def add_risks(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:
         *warn_of_pauses(cluster, targets, stopped),
         *limits_of(cluster, hurried),
         *_warn_of_failing_actions(cluster, actions),
+        *_warn_of_unaided_moves(actions),
         *unknown_libvirt(cluster, actions, _find_silent_nodes(draft.work.facts.report)),
         *warn_of_unknown(cluster, actions),
         *(risk for risk in risks(cluster, live, targets) if risk not in usual_risks),
@@ -147,6 +149,15 @@ def _warn_of_failing_actions(cluster: Cluster, actions: Sequence[Action]) -> Ite
     for action in actions:
         if why := why_migration_fails(cluster, action):
             yield f"the migration of {action.resource} is expected to fail: {why}"
+
+
+def _warn_of_unaided_moves(actions: Sequence[Action]) -> Iterator[str]:
+    """Warn that only vmferry spares these guests their harmful migrations."""
+    if vms := some_of([*dict.fromkeys(each.resource for each in actions if each.avoids_harm)]):
+        yield (
+            f"Pacemaker does not know of the harm to {vms}: by itself, as after a manual standby, "
+            "it would use a live migration"
+        )
 
 
 def _find_silent_nodes(report: Report) -> set[str]:

@@ -342,4 +342,6 @@ def _describe_action(cluster: Cluster, action: Action) -> Remark:
         return Remark(f"Pacemaker will {action}")
     whose = "all its guests" if action.kind is ActionKind.FENCE else "its guest"
     why = f" ({action.reason})" if action.reason and not action.is_blocked else ""
+    if action.avoids_harm:
+        why = f", because {action.reason}"
     return Remark(f"Pacemaker will {action}, which stops {whose}{why}", Level.HARM)

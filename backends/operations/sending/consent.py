@@ -7,16 +7,21 @@ from contextlib import suppress
 from typing import Self
 
 from backends.analysis.hosts import find_acting_nodes
+from backends.analysis.moves.batches import list_restart_edits
 from backends.analysis.states import immovable_text
 from backends.analysis.stops import stopped_guests, why_fenced, why_start_fences
+from backends.doctor.advice import restart_harmed
 from backends.model.change import Hold
 from backends.model.cluster import Cluster
 from backends.model.consent import AcceptedLoss
 from backends.model.errors import Refused
-from backends.model.plan import Action, Command
+from backends.model.findings import Report
+from backends.model.plan import Action, ActionKind, Command
 from backends.model.replace import replace
 from backends.operations.checks.feasibility import (
+    examine_migrations,
     require_checked,
+    require_harmless,
     require_live,
     require_newest_data,
 )
@@ -26,6 +31,8 @@ from backends.operations.checks.side_effects import predict_diverted_starts, pre
 from backends.operations.checks.state_losses import find_losses, is_start_at_home, require_accepted
 from backends.operations.progress import Stage
 from backends.operations.sending.sender import Sender
+
+NO_FINDINGS = Report(())
 
 
 class ConsentChecker(Sender, frozen=True, kw_only=True):
@@ -43,22 +50,33 @@ class ConsentChecker(Sender, frozen=True, kw_only=True):
     """The losses of state that the operator has accepted."""
     restarting: Collection[str] = ()
     """The VMs that are stopped by one write, and started again by a later one."""
+    findings: Report = NO_FINDINGS
+    """The doctor's report at the time of the plan. A guest that a live migration would harm by this
+    report never migrates, even if the nodes do not answer later."""
 
     def allowing(self, stoppable: Collection[str]) -> Self:
         """Return a copy of this run that may stop these guests, and no others."""
         return replace(self, stoppable=stoppable)
 
-    async def _simulate_and_check(self, commands: Sequence[Command]) -> tuple[Action, ...]:
-        """Return what Pacemaker would do after these commands. Raises `Refused` if that stops a
-        guest without consent, gets a node fenced, or includes an unsafe move or start."""
+    async def _simulate_and_check(
+        self, commands: list[Command]
+    ) -> tuple[list[Command], tuple[Action, ...]]:
+        """Return these commands with the edits that prevent harmful migrations, and what Pacemaker
+        would do after them. Raises `Refused` if that stops a guest without consent, gets a node
+        fenced, or includes an unsafe move or start."""
         if not commands:
-            return ()
+            return commands, ()
         hold_ended_by = {hold.end: hold for hold in list_held(self.cluster.records)}
         if all(each in hold_ended_by for each in commands):
             # The end of a hold has rules of its own, which let a failover pass.
-            return await self.require_release([hold_ended_by[each] for each in commands])
+            return commands, await self.require_release([hold_ended_by[each] for each in commands])
 
         actions = await predict_side_effects(self.backend, commands, at_once=True)
+        if edits := await self._list_restart_edits(actions):
+            commands = [*edits, *commands]
+            actions = await predict_side_effects(self.backend, commands, at_once=True)
+        for action in actions:
+            require_harmless(self.findings, action)
         stopped = stopped_guests(self.cluster, actions)
         if unconfirmed := [vm for vm in stopped if vm not in self.stoppable]:
             names = ", ".join(_name_stopped(self.cluster, vm, actions) for vm in unconfirmed)
@@ -75,7 +93,14 @@ class ConsentChecker(Sender, frozen=True, kw_only=True):
         # A diverted VM is down or is restarted anyway, so its stop needs no consent.
         stoppable = [*self.stoppable, *(each.resource for each in diverted)]
         await self.allowing(stoppable).require_live(caused)
-        return actions
+        return commands, actions
+
+    async def _list_restart_edits(self, actions: Sequence[Action]) -> tuple[Command, ...]:
+        """Return the edits that turn harmful migrations into restarts, for the guests that may
+        stop."""
+        moves = [restart_harmed(self.findings, a) for a in actions if a.resource in self.stoppable]
+        report = await examine_migrations(self.backend, moves)
+        return list_restart_edits(restart_harmed(report, each) for each in moves)
 
     async def require_live(self, actions: Sequence[Action]) -> None:
         """Raises `Refused` if a move or a start among these would lose data, or if a move would
@@ -88,6 +113,7 @@ class ConsentChecker(Sender, frozen=True, kw_only=True):
             for action in actions
             if action.target and action.source not in (None, action.target)
         }
+        live = {action.resource for action in actions if action.kind is ActionKind.MIGRATE}
         await require_live(
             self.backend,
             targets,
@@ -95,6 +121,7 @@ class ConsentChecker(Sender, frozen=True, kw_only=True):
             {*self.stoppable, *self.expected_to_fail},
             does_not_fit=self.overcommitted,
             unchecked=self.unchecked,
+            restarted=targets.keys() - live,
         )
 
     async def _require_accepted_losses(self, actions: Sequence[Action]) -> None:

@@ -32,6 +32,7 @@ from backends.model.replace import replace
 from backends.model.text import with_reason
 from backends.operations.checks.hold_release import list_held
 from backends.operations.checks.migration_risks import require_known_risks
+from backends.operations.checks.restarts import drop_unfinished
 from backends.operations.checks.safeguards import (
     Safeguards,
     choose_safeguards,
@@ -235,9 +236,10 @@ class Run(ConsentChecker, frozen=True, kw_only=True):
                 # Find out what Pacemaker will do.
                 if check is not None:
                     await check()
-                actions = await self._simulate_and_check(wanted)
+                wanted, actions = await self._simulate_and_check(wanted)
                 migrating = set(_list_migrating(actions))
                 reverted = [r for r in taken_back(self.cluster) if r.cause not in migrating]
+                reverted = await drop_unfinished(self.backend, reverted, wanted)
                 holds = list_held(each for each in reverted if each.cause != each.resource)
                 if holds:
                     wanted, actions = await self._add_releases(holds, wanted, actions)

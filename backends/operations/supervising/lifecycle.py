@@ -244,13 +244,16 @@ async def _wait_for_migrations(backend: Backend, vms: Collection[str]) -> None:
 
 
 async def _is_migration_due(backend: Backend, vms: Collection[str]) -> bool:
-    """Return whether the scheduler would migrate one of these VMs now."""
+    """Return whether the scheduler would migrate one of these VMs now, or would but for a temporary
+    `allow-migrate=false`."""
     if not vms:
         return False
-    return any(
-        each.kind is ActionKind.MIGRATE and each.resource in vms and not each.is_blocked
-        for each in await backend.simulate(())
-    )
+    forbidden = {each.resource for each in backend.cluster.records if each.forbids_migration}
+    for action in await backend.simulate(()):
+        kind = ActionKind.MOVE if action.resource in forbidden else ActionKind.MIGRATE
+        if action.kind is kind and action.resource in vms and not action.is_blocked:
+            return True
+    return False
 
 
 async def _take_back(run: Run) -> bool:

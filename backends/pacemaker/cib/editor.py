@@ -18,7 +18,15 @@ from backends.model.effects import meta_changed_by, moved_by
 from backends.model.errors import BadAnswer
 from backends.model.meaning import ELEMENT_CHANGES, OPERATION_CHANGES, Meaning, Verb
 from backends.model.plan import Command
-from backends.model.record import CREATED, MAINTENANCE, PARAMETERS, TURN, Record, Setting
+from backends.model.record import (
+    ALLOW_MIGRATE,
+    CREATED,
+    MAINTENANCE,
+    PARAMETERS,
+    TURN,
+    Record,
+    Setting,
+)
 from backends.model.replace import replace
 from backends.pacemaker.cib import patches, records
 from backends.pacemaker.cib.edits import apply_commands, merge_into
@@ -318,7 +326,8 @@ def _reaches_anywhere(edit: Command) -> bool:
 
 
 def _is_safeguard(setting: Setting) -> bool:
-    return setting.operation is not None or setting.name in (EXPIRY, STICKINESS, TURN)
+    is_of_move = setting.name in (EXPIRY, STICKINESS, TURN, ALLOW_MIGRATE)
+    return setting.operation is not None or is_of_move
 
 
 def _find_recorded(resource: etree._Element, setting: Setting) -> Setting | None:

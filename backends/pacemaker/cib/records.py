@@ -18,6 +18,7 @@ from lxml import etree
 
 from backends.model.errors import BadAnswer
 from backends.model.record import (
+    ALLOW_MIGRATE,
     CREATED,
     MAINTENANCE,
     PARAMETERS,
@@ -31,7 +32,7 @@ from backends.model.replace import replace
 from backends.pacemaker.cib.locations import expiry_of, node_of
 from backends.pacemaker.xml import parse
 
-FORMAT = 2
+FORMAT = 3
 """Raise it with each new key, word or kind of setting. A record without a number has format 1.
 Each is written in the lowest format that can hold it, so that earlier releases can revert it."""
 PREFIX = "vmferry-"
@@ -45,9 +46,10 @@ _DETAILS = {"before": "before", "operation": "op", "action": "action", "cause": 
 _WORDS = {
     **dict.fromkeys(("on-fail", "timeout", CREATED, PARAMETERS), ("op",)),
     **dict.fromkeys((MAINTENANCE, "target-role", "is-managed"), ("for",)),
-    **dict.fromkeys(("failure-timeout", "resource-stickiness", TURN), ()),
+    **dict.fromkeys(("failure-timeout", "resource-stickiness", TURN, ALLOW_MIGRATE), ()),
 }
-"""The settings that this release can revert, each with the words that it needs."""
+"""The settings that this release can revert, each with the words that it needs. Only
+`allow-migrate` needs format 3."""
 _EVACUATING = " evacuating "
 """Joins the author and the evacuated node. A key of its own would need a new format, which
 earlier releases could not revert."""
@@ -141,7 +143,7 @@ def _parse_settings(pairs: Pairs) -> Iterator[Setting]:
         if not pairs.get(name):
             raise ValueError(f"{name} is missing")
     for name, text in pairs.items():
-        is_format = name == _FORMAT and text in ("1", str(FORMAT))
+        is_format = name == _FORMAT and text in map(str, range(1, FORMAT + 1))
         is_known = is_format or name in (_RUN, _DISPLACED, *_FIELDS.values())
         if name in lines and (setting := _parse_setting(text)):
             yield setting
@@ -244,7 +246,7 @@ def _choose_id(scope: etree._Element, wanted: str) -> str:
 
 def _format_record(resource: etree._Element, record: Record) -> Iterator[tuple[str, str]]:
     yield _RUN, record.run
-    yield _FORMAT, str(FORMAT if record.displaced else 1)
+    yield _FORMAT, str(_choose_format(record))
     if record.evacuates:
         record = replace(record, by=f"{record.by}{_EVACUATING}{record.evacuates}")
     for field, name in _FIELDS.items():
@@ -255,6 +257,13 @@ def _format_record(resource: etree._Element, record: Record) -> Iterator[tuple[s
     lines = (_format_setting(_with_action(resource, each)) for each in record.settings)
     for number, text in enumerate(sorted(lines), start=1):
         yield f"{_SET}{number}", text
+
+
+def _choose_format(record: Record) -> int:
+    """Return the lowest format that can hold the record."""
+    if record.forbids_migration:
+        return 3
+    return 2 if record.displaced else 1
 
 
 def _format_setting(setting: Setting) -> str:

@@ -8,10 +8,10 @@ from lxml import etree
 
 from backends.model.commands import cib_commands, resource_commands
 from backends.model.plan import Command
+from backends.model.record import ALLOW_MIGRATE
 from backends.pacemaker.cib.shared import read_shared
 from backends.pacemaker.xml import primitives
 
-ALLOW_MIGRATE = "allow-migrate"
 _PARAMETERS = "parameters: "
 
 

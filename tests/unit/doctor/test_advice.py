@@ -149,13 +149,17 @@ def test_what_pacemaker_answers_is_said_and_counted(
     assert verdict.reasons[0].endswith(f"; {said}")
 
 
-def test_every_reason_is_told_and_the_harm_before_the_rest() -> None:
-    first, *others = advised(REFUSED_THERE, OTHER_DISK).reasons
-    assert first.startswith("the migration would harm web1 (disks: vda, /dev/sdb")
-    assert "its data is lost" in first
-    assert others == [
-        "also: tcp on alpha, qemu+tcp://bravo/system cannot be reached, Connection refused"
-    ]
+def test_every_reason_for_a_failure_is_told() -> None:
+    first, second = advised(REFUSED_THERE, NO_CONFIG).reasons
+    assert "Connection refused" in first and second.startswith("also: config file on bravo")
+
+
+def test_a_harmful_migration_becomes_a_restart_that_needs_no_transport() -> None:
+    verdict = advised(REFUSED_THERE, OTHER_DISK)
+    harm, restart = verdict.reasons
+    assert harm.startswith("a live migration would harm web1 (disks: vda, /dev/sdb")
+    assert restart == "web1 would be shut down and started on bravo instead"
+    assert verdict.restarts("web1") and not verdict.expected_failures
 
 
 @pytest.mark.parametrize(
@@ -296,7 +300,8 @@ def test_an_advice_is_never_better_than_the_scheduler_s_word(
     assert kinds.index(after.kind) >= kinds.index(before.kind)
     assert set(after.reboots) >= set(before.reboots)
     assert after.reasons[len(after.reasons) - len(before.reasons) :] == before.reasons
-    assert (after.actions, after.vms, after.node) == (before.actions, before.vms, before.node)
+    assert (after.vms, after.node) == (before.vms, before.node)
+    assert after.actions == before.actions or all(each.avoids_harm for each in after.actions)
     assert (replace(after, not_checked=()) != before) == bool(
         failures(Report(tuple(findings)), migrate())
     )

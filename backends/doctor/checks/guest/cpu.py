@@ -20,10 +20,17 @@ from itertools import filterfalse
 from lxml import etree
 from msgspec import Struct
 
-from backends.doctor.check import Check
+from backends.doctor.check import Check, Recheck
 from backends.doctor.checks.resource.fixes import edit_definition
 from backends.doctor.context import CheckContext, cached_per_context
-from backends.doctor.probes import DOMAINS, capabilities, domain, qemu_release, unanswered
+from backends.doctor.probes import (
+    CAPABILITIES,
+    DOMAINS,
+    capabilities,
+    domain,
+    qemu_release,
+    unanswered,
+)
 from backends.domain.model import Machine
 from backends.model.failures import cite
 from backends.model.findings import (
@@ -109,6 +116,16 @@ def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
         script = f'for e in {shlex.join(emulators)}; do [ -x "$e" ] && echo "$e"; done; true'
         yield Probe("emulators", script, is_quick=True)
     yield from filter(None, map(_comparison, machines))
+    yield from _host_comparisons(context, node)
+
+
+def _capability_probes(context: CheckContext, _node: str) -> Iterator[Probe]:
+    """Before a move, the hosts' CPUs matter only to a guest that uses them."""
+    if any(machine.passthrough for machine in _homes(context)):
+        yield CAPABILITIES
+
+
+def _host_comparisons(context: CheckContext, node: str) -> Iterator[Probe]:
     cpus = _host_cpus(context)
     if node in cpus and any(machine.passthrough for machine in _homes(context)):
         for other in dict.fromkeys(cpus.values()):
@@ -415,4 +432,20 @@ def _host_cpus(context: CheckContext) -> Mapping[str, _HostCpu]:
     return found
 
 
-CHECK = Check(Topic.CPU, "cpu", judge, further_probes=further_probes)
+def _judge_harm(context: CheckContext) -> Iterator[Finding]:
+    """Find the harmful migrations again, since no failure would reveal one that a plan has missed:
+    the guest may have come to its node, or booted there, since."""
+    for vm, home, machine in _running(context):
+        for target in context.targets(vm) if machine.passthrough else ():
+            found = _judge_passthrough(context, vm, machine, home, target)
+            yield from (each for each in found if each.hinders)
+
+
+CHECK = Check(
+    Topic.CPU,
+    "cpu",
+    judge,
+    further_probes=further_probes,
+    last_probes=_host_comparisons,
+    before_move=Recheck((), _judge_harm, further_probes=_capability_probes),
+)

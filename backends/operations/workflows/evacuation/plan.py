@@ -14,6 +14,7 @@ from backends.analysis.moves.batches import (
     at_once,
     group_into_writes,
     list_move_edits,
+    list_restart_edits,
     needs_own_batch,
 )
 from backends.analysis.moves.capacity import Capacity, pool
@@ -93,6 +94,9 @@ class EvacuatedVM(Struct, frozen=True):
     stops_after_move: bool = False
     """Whether its guest is stopped although it has moved live, as when it is ordered after a VM
     that the standby restarts."""
+    is_harmed_live: bool = False
+    """Whether it is restarted because a live migration would harm it. A standby that somebody else
+    sets would migrate it."""
 
     @property
     def awaits_standby(self) -> bool:
@@ -252,11 +256,12 @@ class EvacuationPlan(Struct, frozen=True):
     def commands(self, way: EvacuationWay, *, allow_reboot: bool = False) -> tuple[Command, ...]:
         """Return the evacuation's commands, in their order. If guests would be stopped and
         `allow_reboot` is not set, an evacuation VM by VM leaves out the standby."""
-        standby = node_commands.standby(self.node, on=True)
+        restarts = list_restart_edits(self.actions(way, standby=True))
+        standby = (*restarts, node_commands.standby(self.node, on=True))
         if way is EvacuationWay.STANDBY:
             if self.forbidding_standby(way):
                 return ()
-            return (*self.protections, *_list_history_cleanups(self.vms, way), standby)
+            return (*self.protections, *_list_history_cleanups(self.vms, way), *standby)
 
         due = list(self.protections)
         if self.pins:
@@ -266,7 +271,7 @@ class EvacuationPlan(Struct, frozen=True):
         if are_stops_confirmed and not self.forbidding_standby(way):
             without_move = [each for each in self.vms if each.target is None]
             due += _list_history_cleanups(without_move, way)
-            due.append(standby)
+            due += standby
         due += (clear for each in self.vms if each.target for clear in each.clears)
         due += constraint_commands.unpin(self.pins)
         return tuple(due)
@@ -430,6 +435,7 @@ def _plan_vm(
         vm=vm.id,
         is_elsewhere=is_elsewhere,
         loses_storage=loses_storage,
+        is_harmed_live=action is not None and action.avoids_harm,
         by_standby=fate,
         standby_target=standby_target,
         target=target,

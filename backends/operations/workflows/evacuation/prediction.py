@@ -9,8 +9,10 @@ from functools import partial
 from types import MappingProxyType
 
 from backends.analysis.constraints import plan_clearing
+from backends.analysis.moves.batches import list_restart_edits
 from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
+from backends.doctor.advice import restart_harmed
 from backends.model import findings as doctor
 from backends.model.cluster import Cluster
 from backends.model.commands import constraint_commands, edit_marks, node_commands
@@ -93,6 +95,9 @@ async def plan_evacuation(
         """Build the plan in which these VMs are moved to these nodes."""
         moves = AcceptedMoves(targets, await planner.predict(targets), {})
         plan = await _plan_around_moves(backend, cluster, node, moves, standby)
+        foreseen = (restart_harmed(report, each) for each in plan.actions(way, standby=True))
+        if restarts := [each for each in foreseen if each.avoids_harm]:
+            plan = await _plan_around_restarts(backend, cluster, node, moves, restarts)
         return with_misfits(adjust_evacuation(cluster, plan, report, time.time()), goal.misfits)
 
     plan = await plan_for(targets)
@@ -139,29 +144,51 @@ async def _find_gentler_targets(
     return (await make_planner({**pins, **plan.pins}).plan(next_best)).targets
 
 
+async def _plan_around_restarts(
+    backend: Backend,
+    cluster: Cluster,
+    node: str,
+    accepted: AcceptedMoves,
+    restarts: Sequence[Action],
+) -> EvacuationPlan:
+    """Build the plan again with these restarts in place of harmful migrations, since a restart also
+    stops the VMs that are ordered after it."""
+    commands = (*list_restart_edits(restarts), node_commands.standby(node, on=True))
+    standby = await predict_side_effects(backend, commands)
+    return await _plan_around_moves(backend, cluster, node, accepted, standby, restarts)
+
+
 async def _plan_around_moves(
     backend: Backend,
     cluster: Cluster,
     node: str,
     accepted: AcceptedMoves,
     standby: Sequence[Action],
+    restarts: Sequence[Action] = (),
 ) -> EvacuationPlan:
     """Build the evacuation's plan from the accepted moves: add location constraints that keep other
     VMs in place, and predict the standby and the cleanup. `standby`: what the scheduler would do at
-    a standby without the moves."""
+    a standby without the moves. `restarts`: those that avoid harmful migrations."""
     targets = accepted.targets
     pins, moves = await plan_pins(backend, node, accepted)
     clearing: tuple[Action, ...] = ()
     if pins or _may_end_elsewhere(cluster, node, targets, moves, standby):
-        after_moves, clearing = await _predict_end(backend, node, targets, pins, moves)
+        after_moves, clearing = await _predict_end(backend, node, targets, pins, moves, restarts)
         # A VM with a move keeps the first prediction, which applies if that move is not made.
         of_moved = [each for each in standby if each.resource in targets]
         of_others = [each for each in after_moves if each.resource not in targets]
         standby = (*of_moved, *of_others)
         moved_again = [each for each in after_moves if each.resource in targets]
         clearing = (*moved_again, *clearing)
+    moves, standby, clearing = (_explain(each, restarts) for each in (moves, standby, clearing))
     plan = make_evacuation_plan(cluster, node, standby, targets, moves, clearing)
     return replace(plan, pins=pins)
+
+
+def _explain(actions: Sequence[Action], restarts: Sequence[Action]) -> tuple[Action, ...]:
+    """Put these restarts, which have their reasons, in place of the scheduler's same moves."""
+    by_way = {(each.resource, each.source, each.target): each for each in restarts}
+    return tuple(by_way.get((each.resource, each.source, each.target), each) for each in actions)
 
 
 def _may_end_elsewhere(
@@ -184,12 +211,18 @@ def _may_end_elsewhere(
 
 
 async def _predict_end(
-    backend: Backend, node: str, targets: Targets, pins: Pins, moves: Sequence[Action]
+    backend: Backend,
+    node: str,
+    targets: Targets,
+    pins: Pins,
+    moves: Sequence[Action],
+    restarts: Sequence[Action],
 ) -> tuple[tuple[Action, ...], tuple[Action, ...]]:
     """Simulate the whole evacuation, and return Pacemaker's further actions after the moves: those
     at the standby, and those at the removal of the location constraints."""
     steps = [constraint_commands.pin(pins)] if pins else []
-    steps += [constraint_commands.moves(targets), node_commands.standby(node, on=True)]
+    steps += [constraint_commands.moves(targets), *list_restart_edits(restarts)]
+    steps.append(node_commands.standby(node, on=True))
     in_standby = await predict_side_effects(backend, steps)
     cluster = backend.cluster
     clears: list[Command] = []

@@ -293,6 +293,8 @@ def _list_rows(
             would = f"restart it on {target or 'another node'}"
             if outcome is Outcome.STOP:
                 would = "stop it"
+            elif each.is_harmed_live:
+                would = "migrate it live anyway, so do not set that by hand"
             why = f"{row.why}; standby would {would}"
             yield Row(each.vm, Fate.STAYS, source, why=why, is_fixable=outcome is Outcome.REBOOT)
 

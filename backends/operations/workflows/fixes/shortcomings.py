@@ -23,11 +23,11 @@ from backends.model.commands import resource_commands
 from backends.model.findings import Code, Finding, Fix, Report, State, Topic
 from backends.model.impact import Effect, Start
 from backends.model.plan import Command
+from backends.model.record import ALLOW_MIGRATE
 from backends.operations.planning.proposal import Level, Remark
 from backends.operations.workflows.fixes.catalog import warn_of_pcs
 from backends.operations.workflows.fixes.habits import list_peers, usual_options, usual_timeout
 from backends.pacemaker.cib.edits import edited
-from backends.pacemaker.cib.reversal import ALLOW_MIGRATE
 
 _TIMEOUTS = (Code.MIGRATION_TIMEOUT, Code.ARRIVAL_TIMEOUT, Code.STOP_TIMEOUT)
 _OF_TRANSPORT = (Code.TRANSPORT, Code.NO_TLS)

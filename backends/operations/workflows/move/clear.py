@@ -33,6 +33,7 @@ from backends.model.plan import Action, Command
 from backends.model.record import ABANDONED_AFTER_S, Life, Record
 from backends.model.replace import replace
 from backends.model.text import all_of, moment_text, span_text
+from backends.operations.checks.restarts import drop_unfinished
 from backends.operations.checks.safeguards import list_releases
 from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.planning.completion import complete, with_report
@@ -101,6 +102,7 @@ async def propose_clear(context: Context, name: str) -> AnyProposal:
     abandoned = find_abandoned(cluster, name)
     vm = find_owner(cluster, name) if abandoned else require_vm(cluster, name)
     _require_at_rest(context, name)
+    await _require_restarted(context.backend, abandoned)
     causes = (cluster.vm(each.cause) for each in abandoned if name in (each.resource, each.cause))
     for cause in filter(None, causes):
         if blocking_migration(cause) or (_is_left_guarded(cluster, cause)):
@@ -306,6 +308,18 @@ def _require_at_rest(context: Context, name: str) -> None:
             "it is being migrated, and removing the constraint now could restart its guest",
             where=name,
             fix="wait until the migration has finished; nothing was changed",
+        )
+
+
+async def _require_restarted(backend: Backend, abandoned: Sequence[Record]) -> None:
+    """Raise `Refused` while one of these records is all that keeps a move from being a harmful live
+    migration."""
+    finished = await drop_unfinished(backend, abandoned, ())
+    if record := next((each for each in abandoned if each not in finished), None):
+        raise Refused(
+            "Pacemaker is still restarting it on another node",
+            where=record.resource,
+            fix="wait until it is running there; nothing was changed",
         )
 
 

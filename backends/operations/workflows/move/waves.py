@@ -10,6 +10,7 @@ from backends.analysis.moves.batches import group_into_writes, lifts_ban, needs_
 from backends.analysis.moves.capacity import Capacity
 from backends.analysis.moves.queue import QueueItem, QueueState
 from backends.analysis.moves.ties import list_joint_moves
+from backends.doctor.advice import plan_restarts
 from backends.model.cluster import Cluster
 from backends.model.errors import (
     MoveRefused,
@@ -101,7 +102,7 @@ async def _plan_independent(
         return None
     try:
         plans = [
-            _require_as_confirmed(plan, item, advised)
+            _require_as_confirmed(run, plan, item, advised)
             for plan, item in zip(plans, items, strict=False)
         ]
     except MoveRefused:
@@ -167,14 +168,15 @@ async def _plan_move(run: Run, items: Sequence[QueueItem], advised: Advice | Non
     )
     # All are judged by one verdict, so each may have what was confirmed for another.
     worst = max(items, key=lambda item: item.move.confirmed.rank)
-    plan = _require_as_confirmed(plan, worst, advised)
+    plan = _require_as_confirmed(run, plan, worst, advised)
     require_known(first.vm, plan.verdict.lifted, run.constraints)
     return plan
 
 
-def _require_as_confirmed(plan: Plan, item: QueueItem, advised: Advice | None) -> Plan:
+def _require_as_confirmed(run: Run, plan: Plan, item: QueueItem, advised: Advice | None) -> Plan:
     """Return the plan with the doctor's findings. Raises `MoveRefused` if that is worse than what
     was confirmed."""
+    plan = replace(plan, verdict=plan_restarts(plan.verdict, run.findings))
     verdict = advised(plan.verdict) if advised else plan.verdict
     is_only_busy = verdict.busy and verdict.busy == verdict.expected_failures
     # The job may have ended since the doctor's report. The write asks again.

@@ -12,10 +12,12 @@ from backends.analysis.constraints import find_ban, list_preferences
 from backends.analysis.moves.batches import move_commands, with_history_cleared
 from backends.analysis.moves.homes import Homes, Stay, find_held, find_unaided
 from backends.analysis.moves.placement import sort_largest_first
+from backends.doctor.advice import describe_harm, find_harm, restart_harmed
 from backends.model.change import Change, ChangeKind, Step
 from backends.model.change import Outcome as Reached
 from backends.model.cluster import VM, Cluster
 from backends.model.commands import constraint_commands, node_commands, power_commands
+from backends.model.findings import Report
 from backends.model.overview import Row
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.reboot import Problem, RollingReboot
@@ -42,6 +44,8 @@ class WayBack(Struct, frozen=True):
     staying: Mapping[str, Stay] = {}
     by_end_of_standby: tuple[Action, ...] = ()
     """The scheduler's prediction."""
+    restarted: tuple[str, ...] = ()
+    """Those that return by a restart, since a live migration would harm them."""
 
 
 class Turn(Struct, frozen=True):
@@ -93,7 +97,9 @@ class RollingRebootPlan(Struct, frozen=True):
     def stopped(self) -> tuple[str, ...]:
         """The VMs whose guests are restarted or shut down."""
         restarted = (vm for turn in self.turns for vm in turn.evacuation.interrupted(WAY))
-        return (*restarted, *(vm for turn in self.turns for vm in turn.shut_down))
+        returning = (vm for turn in self.turns for vm in turn.way_back.restarted)
+        shut_down = (vm for turn in self.turns for vm in turn.shut_down)
+        return tuple(dict.fromkeys((*restarted, *returning, *shut_down)))
 
     @property
     def commands(self) -> tuple[Command, ...]:
@@ -150,12 +156,45 @@ def find_displaced(cluster: Cluster, plan: EvacuationPlan) -> dict[str, str]:
     return displaced
 
 
-def expect_way_back(cluster: Cluster, away: Homes, by_end_of_standby: Sequence[Action]) -> WayBack:
-    """Sort the VMs that are away by how they return, if at all."""
+def expect_way_back(
+    cluster: Cluster,
+    away: Homes,
+    by_end_of_standby: Sequence[Action],
+    report: Report,
+    restarted: Collection[str],
+) -> WayBack:
+    """Sort the VMs that are away by how they return, if at all. `cluster` has them where they are
+    during the reboot. `restarted`: the VMs whose restart the operator has confirmed."""
     staying = find_held(cluster, away)
-    unaided = find_unaided(cluster, away, by_end_of_standby)
-    moved = {vm: home for vm, home in away.items() if vm not in (*staying, *unaided)}
-    return WayBack(moved, unaided, staying, tuple(by_end_of_standby))
+    cold = []
+    for vm in filter(None, map(cluster.vm, away)):
+        harm = find_harm(report, Action(ActionKind.MIGRATE, vm.id, vm.node, away[vm.id]))
+        if harm is None or vm.id in staying:
+            continue
+        if vm.id in restarted:
+            cold.append(vm.id)
+        else:
+            staying[vm.id] = Stay(away[vm.id], describe_harm("it", harm), is_fault=True)
+    returning = {vm: home for vm, home in away.items() if vm not in staying}
+    unaided = find_unaided(cluster, returning, by_end_of_standby)
+    moved = {vm: home for vm, home in returning.items() if vm not in unaided}
+    actions = tuple(restart_harmed(report, each) for each in by_end_of_standby)
+    return WayBack(moved, unaided, staying, actions, tuple(cold))
+
+
+def find_trapped(cluster: Cluster, turns: Sequence[Turn], node: str, report: Report) -> list[str]:
+    """Return the VMs that these turns leave on the node, and that a live migration to any other
+    node would harm."""
+    trapped = []
+    others = [each.name for each in cluster.nodes if each.can_host and each.name != node]
+    for turn in turns:
+        for each in turn.evacuation.vms:
+            if each.vm not in turn.way_back.staying or each.goes_to(WAY) != node:
+                continue
+            ways = (Action(ActionKind.MIGRATE, each.vm, node, other) for other in others)
+            if all(find_harm(report, way) for way in ways):
+                trapped.append(each.vm)
+    return trapped
 
 
 def list_turn_commands(
@@ -175,13 +214,13 @@ def list_turn_commands(
     if reboot.command:
         yield power_commands.reboot(plan.node, reboot.command)
     yield from reboot.starts_on(plan.node)
-    away = {each.vm: to for each in plan.vms if (to := each.goes_to(WAY)) is not None}
-    after = _with_vms_moved(cluster, away)
+    after = with_vms_moved(cluster, plan)
     if reboot.command:
         after = with_node_rebooted(after, plan.node)
     yield from list_end_of_standby(after, plan.node, way_back)
     starts = {vm.id: [start_step(vm)] for vm in shut_down}
-    yield from list_return_commands(after, plan.node, way_back.moved, starts, plan.interrupted(WAY))
+    restarted = (*plan.interrupted(WAY), *way_back.restarted)
+    yield from list_return_commands(after, plan.node, way_back.moved, starts, restarted)
 
 
 def list_end_of_standby(cluster: Cluster, node: str, way_back: WayBack) -> tuple[Command, ...]:
@@ -190,8 +229,9 @@ def list_end_of_standby(cluster: Cluster, node: str, way_back: WayBack) -> tuple
     return with_history_cleared([node_commands.delete_standby(node)], cluster, arrivals)
 
 
-def _with_vms_moved(cluster: Cluster, away: Mapping[str, str]) -> Cluster:
-    """Return the cluster state as it will be once these VMs are on their targets."""
+def with_vms_moved(cluster: Cluster, plan: EvacuationPlan) -> Cluster:
+    """Return the cluster state as it will be once the evacuated VMs are on their targets."""
+    away = {each.vm: to for each in plan.vms if (to := each.goes_to(WAY)) is not None}
     vms = (
         replace(vm, node=away[vm.id], nodes=(away[vm.id],)) if vm.id in away else vm
         for vm in cluster.vms

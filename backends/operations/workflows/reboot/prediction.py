@@ -47,10 +47,12 @@ from backends.operations.workflows.reboot.plan import (
     Turn,
     expect_way_back,
     find_displaced,
+    find_trapped,
     list_turn_commands,
     order_turns,
     why_left_out,
     why_needs_shell,
+    with_vms_moved,
     without_vms,
 )
 from backends.operations.workflows.reboot.preconditions import (
@@ -183,7 +185,9 @@ class _TurnPlanner:
         than the operator has accepted. Otherwise leave the node out. `chosen`: the operator's
         targets."""
         node, reboot = evacuation.node, self._reboot
-        stopped = evacuation.interrupted(WAY)
+        report = self._found.report
+        trapped = find_trapped(self._cluster, self._turns, node, report)
+        stopped = (*evacuation.interrupted(WAY), *trapped)
         decided = (*reboot.restarted, *reboot.shut_down)
         if undecided := tuple(vm for vm in stopped if vm not in decided):
             self._undecided[node] = undecided
@@ -196,8 +200,14 @@ class _TurnPlanner:
             self._left_out[node] = why
             self._staying += list_staying(rest, reboot.restarted, chosen)
             return
+        if undecided:
+            self._left_out[node] = (
+                f"{some_of(undecided)} will have moved there, and cannot migrate away live"
+            )
+            return
         earlier = [turn.node for turn in self._turns]
-        self._turns.append(await make_turn(self._backend, evacuation, reboot, earlier))
+        turn = await make_turn(self._backend, evacuation, reboot, report, earlier)
+        self._turns.append(replace(turn, shut_down=(*turn.shut_down, *trapped)))
 
     def make_plan(self, own: OwnNode, *, of_all: bool) -> RollingRebootPlan:
         """Return the plan for the nodes that were added. `of_all`: the operator has named none."""
@@ -272,6 +282,7 @@ async def make_turn(
     backend: Backend,
     whole: EvacuationPlan,
     reboot: RollingReboot,
+    report: doctor.Report,
     earlier: Collection[str],
     away: Homes = MappingProxyType({}),
 ) -> Turn:
@@ -296,7 +307,9 @@ async def make_turn(
     leaving = [each.vm for each in rest.vms if each.goes_to(WAY) and not each.is_elsewhere]
     homes = {**away, **dict.fromkeys(leaving, node)}
     refill = await _predict_refill(backend, node) if homes else ()
-    way_back = expect_way_back(cluster, homes, refill)
+    way_back = expect_way_back(
+        with_vms_moved(cluster, rest), homes, refill, report, reboot.restarted
+    )
     commands = tuple(list_turn_commands(cluster, rest, reboot, vms, way_back))
     return Turn(rest, ended, commands, way_back)
 

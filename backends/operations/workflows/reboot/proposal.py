@@ -110,8 +110,18 @@ def _make_headline(cluster: Cluster, plan: RollingRebootPlan) -> str:
     if plan.left_out:
         text += f", skipping {some_of(list(plan.left_out))}"
     text += _describe_order(plan, cluster.dc)
-    live = sum(each.migrates(WAY) for turn in plan.turns for each in turn.evacuation.vms)
-    return f"{text}; {2 * live} migrations"
+    count = sum(map(_count_migrations, plan.turns))
+    return f"{text}; {count} migration{'s' * (count != 1)}"
+
+
+def _count_migrations(turn: Turn) -> int:
+    """Count the live migrations of a node's turn, there and back."""
+    count = 0
+    for each in turn.evacuation.vms:
+        count += each.migrates(WAY)
+        if each.vm not in (*turn.way_back.staying, *turn.way_back.restarted):
+            count += each.migrates(WAY) or each.is_harmed_live
+    return count
 
 
 def _list_ignored_targets(context: Context, plan: RollingRebootPlan) -> Iterator[Remark]:
@@ -381,7 +391,8 @@ def _make_briefing(cluster: Cluster, plan: RollingRebootPlan) -> Briefing:
         warnings += _warn_of_way_back(cluster, turn, plan.reboot)
         for each in turn.evacuation.vms:
             if each.fate(WAY) is Outcome.LIVE:
-                back = "" if each.vm in turn.way_back.staying else ", and back"
+                is_one_way = each.vm in (*turn.way_back.staying, *turn.way_back.restarted)
+                back = "" if is_one_way else ", and back"
                 steps.append(f"{turn.node}: {each.vm} moves live → {each.goes_to(WAY)}{back}")
         if unaided := all_of(turn.way_back.unaided):
             steps.append(f"{turn.node}: Pacemaker moves {unaided} back when the standby ends")

@@ -12,6 +12,7 @@ from backends.journal.store import Journal, JournalEntry
 from backends.model.change import Change, ChangeKind, Step
 from backends.model.cluster import Cluster, VMState
 from backends.model.commands import node_commands, power_commands
+from backends.model.findings import Report
 from backends.model.plan import Command
 from backends.model.reboot import Problem
 from backends.model.replace import replace
@@ -172,7 +173,9 @@ async def plan_rest(
         whole = await plan_turn(backend, node, reboot, found.report)
         done = [each for each in reboot.nodes if each not in left]
         of_turn = reboot if updates else replace(reboot, update="")
-        turn = await make_turn(backend, whole, of_turn, done, find_due_back(cluster, entry, node))
+        turn = await make_turn(
+            backend, whole, of_turn, found.report, done, find_due_back(cluster, entry, node)
+        )
     else:
         due_update = reboot.update if updates else ""
         turn = await _plan_begun_turn(backend, journal, entry, node, due_update)
@@ -221,7 +224,8 @@ async def _predict_way_back(backend: Backend, entry: JournalEntry, node: str) ->
     away = find_due_back(cluster, entry, node)
     is_refilled = away and require_node(cluster, node).standby
     actions = await predict_end_of_standby(backend, node) if is_refilled else ()
-    expected = expect_way_back(cluster, away, actions)
+    # The node may be down, so the doctor can judge these migrations only when they are due.
+    expected = expect_way_back(cluster, away, actions, Report(()), ())
     own, _ = split_returns(expected.moved, node)
     misfits = await run_in_thread(find_misfits, cluster, own)
     moved = {vm: home for vm, home in expected.moved.items() if vm not in misfits}

@@ -29,10 +29,17 @@ def list_downtimes(plan: RollingRebootPlan) -> Iterator[Row]:
     for turn in plan.turns:
         yield from (_make_shutdown_row(name, turn.node) for name in turn.shut_down)
         for each in turn.evacuation.vms:
-            if each.fate(WAY) is not Outcome.LIVE:
-                target = None if each.fate(WAY) is Outcome.STOP else each.goes_to(WAY)
-                restart = Row(each.vm, Fate.RESTARTS, turn.node, target, _TWICE)
-                yield restart if target else _make_shutdown_row(each.vm, turn.node)
+            fate, target = each.fate(WAY), each.goes_to(WAY)
+            returns_cold = each.vm in turn.way_back.restarted
+            if fate is Outcome.LIVE:
+                if returns_cold:
+                    yield Row(each.vm, Fate.RESTARTS, target, turn.node, "when it returns")
+            elif fate is Outcome.STOP or target is None:
+                yield _make_shutdown_row(each.vm, turn.node)
+            elif each.is_harmed_live and not returns_cold:
+                yield Row(each.vm, Fate.RESTARTS, turn.node, target, each.why or "")
+            else:
+                yield Row(each.vm, Fate.RESTARTS, turn.node, target, _TWICE)
 
 
 def list_staying(

@@ -405,7 +405,7 @@ class _Round:
         leaving = {each.vm: to for each in plan.vms if (to := each.goes_to(WAY))}
         self._say_step(f"evacuating {node}", TurnStep(node, leaving))
         moves = [constraint_commands.moves(targets)] if targets else []
-        async with self._supervise([*moves, node_commands.standby(node, on=True)]) as run:
+        async with self._supervise([*moves, node_commands.standby(node, on=True)], found) as run:
             expected = await derive_safeguards(backend, run.terms, run.forecasts)
             evacuation = Evacuation(
                 run,
@@ -424,13 +424,16 @@ class _Round:
             raise WorkflowFailed(f"its evacuation was stopped before {node} went into standby")
 
     @asynccontextmanager
-    async def _supervise(self, planned: Sequence[Command]) -> AsyncIterator[Run]:
+    async def _supervise(
+        self, planned: Sequence[Command], found: Report | None = None
+    ) -> AsyncIterator[Run]:
         """Yield a run that supervises the migrations which these commands cause, with fresh
-        forecasts, since those of the plan may be hours old."""
+        forecasts, since those of the plan may be hours old. So may its findings: `found` has new
+        ones."""
         backend, journal = self._backend, self._journal
         actions = await predict_side_effects(backend, planned)
         forecasts = await forecast_migrations(backend, journal, actions, self._run.terms)
-        run = replace(self._run, forecasts=forecasts)
+        run = replace(self._run, forecasts=forecasts, findings=found or Report(()))
         async with supervise(run):
             yield run
 
@@ -522,7 +525,7 @@ class _Round:
         if not moves:
             return {}
         targets = {move.vm: move.node for move in moves}
-        async with self._supervise([constraint_commands.moves(targets)]) as run:
+        async with self._supervise([constraint_commands.moves(targets)], context.report) as run:
             advised = partial(advise, context)
             queue = MoveQueue(self._backend, moves, advised=advised, may_skip=True)
             self._on_queue(queue)

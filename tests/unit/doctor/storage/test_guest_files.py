@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from backends.doctor.advice import why_data_is_lost
+from backends.doctor.advice import restart_harmed, why_data_is_lost
 from backends.doctor.checks.storage import suite
 from backends.doctor.checks.storage.disks import PLACES
 from backends.doctor.probes import VERSION
@@ -130,10 +130,10 @@ def test_a_tpm_on_shared_storage_whose_lock_is_handed_over_is_all_right() -> Non
     assert finding.state is State.OK and finding.vm == "web"
 
 
-def test_a_migration_that_would_delete_a_shared_tpm_is_refused_but_a_cold_move_is_not() -> None:
+def test_a_migration_that_would_delete_a_shared_tpm_becomes_a_restart() -> None:
     report = Report(tuple(handed(HOLDS.format(""), HANDS_OVER, libvirt=OLDER)))
-    assert why_data_is_lost(report, Action(ActionKind.MIGRATE, "web", "alpha", "bravo"))
-    assert not why_data_is_lost(report, Action(ActionKind.MOVE, "web", "alpha", "bravo"))
+    action = restart_harmed(report, Action(ActionKind.MIGRATE, "web", "alpha", "bravo"))
+    assert action.kind is ActionKind.MOVE and not why_data_is_lost(report, action)
     assert not report.losses("web", "alpha", "bravo")
 
 
