@@ -251,7 +251,7 @@ class Unchecked(Struct, frozen=True):
     """Whether it decides if a guest loses data or runs twice, and the node could have answered."""
 
     def __str__(self) -> str:
-        return f"{self.what} ({self.why})"
+        return f"{self.what} ({self.why.removeprefix('not checked, because ')})"
 
 
 class Verdict(Struct, frozen=True):

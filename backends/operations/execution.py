@@ -159,6 +159,7 @@ def _with_consent(run: Run, proposal: AnyProposal, consent: Consent) -> Run:
         run,
         unchecked=unchecked,
         findings=work.facts.report,
+        doubts={*work.facts.not_checked},
         terms=proposal.migrations.terms,
         forecasts=proposal.migrations.safeguards.forecasts,
         overcommitted=[each.resource for each in work.actions if each.target in consent.overfilled],

@@ -3,7 +3,7 @@
 import re
 
 _ALSO_STOPS = re.compile(
-    r"if the migration of (.*) fails, Pacemaker also stops the guests? of (.*)"
+    r"if the migration of (.*) fails, Pacemaker (?:also stops|may also stop) the guests? of (.*)"
 )
 _TOGETHER = re.compile(r"((.*)) migrate at the same time: if one migration fails")
 

@@ -72,6 +72,7 @@ def _failures(
 ) -> Iterator[tuple[tuple[float | None, str], list[str]]]:
     """Groups the VMs by the timeout of this operation and by what Pacemaker does if it fails."""
     found: dict[tuple[float | None, str], list[str]] = defaultdict(list)
+    leaving = targets.keys() if len(targets) > 1 else ()
     for vm in vms:
         if task == "migrate_to":
             on_fail, timeout_s = vm.migrate_to_on_fail, vm.migrate_to_timeout_s
@@ -79,17 +80,19 @@ def _failures(
         else:
             on_fail, timeout_s = vm.migrate_from_on_fail, vm.migrate_from_timeout_s
             ends = (targets[vm.id],)
-        answer = _answer(cluster, on_fail, [node for node in ends if node is not None])
+        answer = _answer(cluster, on_fail, [node for node in ends if node is not None], leaving)
         if answer is not None:
             found[timeout_s, answer].append(vm.id)
     yield from found.items()
 
 
-def _answer(cluster: Cluster, on_fail: str | None, nodes: Sequence[str]) -> str | None:
+def _answer(
+    cluster: Cluster, on_fail: str | None, nodes: Sequence[str], leaving: Collection[str]
+) -> str | None:
     """What Pacemaker does if the operation fails; `None` if it leaves the guest running. `nodes`:
-    where the operation may fail."""
+    where the operation may fail. `leaving`: the VMs that may have left by then."""
     where = " or ".join(nodes) or "the node where it fails"
-    there = [vm.id for vm in cluster.vms if vm.node in nodes]
+    there = [vm.id for vm in cluster.vms if vm.node in nodes and vm.id not in leaving]
     guests = f" ({', '.join(there)})" if there else ""
     match on_fail:
         case "block":
@@ -207,9 +210,11 @@ def also_stopped(
     """Names the guests that would be stopped besides the one whose migration fails, except those of
     a node that is fenced for it: `risks` names them. `anyway`: what the cluster would do even
     without the move. `racing`: VMs that are copied at the same time. Whether the failure of one
-    stops another depends on timing, and has a warning of its own."""
+    stops another depends on timing, and has a warning of its own. What follows from a fencing is
+    only possible, since it depends on which VMs have left that node by then."""
     known = {action.what for action in anyway}
     found: dict[tuple[bool, tuple[str, ...]], dict[str, None]] = defaultdict(dict)
+    by_fencing: set[str] = set()
     for failed, actions in responses.items():
         new = [action for action in actions if action.what not in known]
         fenced = any((a.kind, a.resource) == (ActionKind.FENCE, failed.node) for a in new)
@@ -217,6 +222,8 @@ def also_stopped(
         stopped = {*stopped_guests(cluster, new)} - {failed.vm, *verdict.reboots, *named}
         if failed.vm in racing and failed.task == "migrate_to":
             stopped -= {*racing}
+        if fenced and failed.task != "stop":
+            by_fencing.add(failed.vm)
         if stopped:
             found[failed.task == "stop", tuple(sorted(stopped))][failed.vm] = None
     for (arrived, others), vms in found.items():
@@ -226,4 +233,5 @@ def also_stopped(
         vm = any_of(names)
         what = f"stop of {vm} on its source" if arrived else f"migration of {vm}"
         guests = "the guest" if len(others) == 1 else "the guests"
-        yield f"if the {what} fails, Pacemaker also stops {guests} of {all_of(others)}"
+        stops = "may also stop" if arrived or by_fencing.intersection(names) else "also stops"
+        yield f"if the {what} fails, Pacemaker {stops} {guests} of {all_of(others)}"

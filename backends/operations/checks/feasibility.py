@@ -6,7 +6,7 @@ The scheduler knows neither the storage nor libvirt. `judge_actions` adds both t
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
@@ -35,7 +35,6 @@ from backends.operations.checks.second_instances import (
     rule_out_second_instances,
     warn_of_second_instances,
 )
-from backends.operations.progress import Progress, ProgressCallback, Stage
 
 
 class Judgement(Struct, frozen=True):
@@ -110,7 +109,7 @@ async def confirm_facts(
 async def require_live(
     backend: Backend,
     targets: Mapping[str, str | None],
-    report: ProgressCallback,
+    report_doubt: Callable[[str, Unchecked], None],
     confirmed: Collection[str] = (),
     *,
     does_not_fit: Collection[str] = (),
@@ -144,7 +143,7 @@ async def require_live(
         if vm not in unchecked:
             require_checked(doubts)
         for doubt in doubts:
-            report(Progress(vm, Stage.PREPARING, f"not checked: {doubt}", is_note=True))
+            report_doubt(vm, doubt)
 
 
 async def examine_migrations(backend: Backend, actions: Iterable[Action]) -> Report:

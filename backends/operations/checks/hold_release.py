@@ -333,7 +333,7 @@ async def _find_move_fault(
         await require_live(
             backend,
             targets,
-            lambda _: None,
+            lambda _vm, _doubt: None,
             {*may_fail, *release.stoppable},
             does_not_fit=targets,
             unchecked=release.unchecked,

@@ -212,7 +212,7 @@ class Briefing(Struct, frozen=True, kw_only=True):
             effects=(*self.effects, *effects),
             forecast=(*self.forecast, *forecast),
             warnings=(*self.warnings, *warnings),
-            not_checked=(*self.not_checked, *not_checked),
+            not_checked=tuple(dict.fromkeys((*self.not_checked, *not_checked))),
             risks=(*self.risks, *risks),
         )
 

@@ -6,6 +6,8 @@ from collections.abc import Collection, Sequence
 from contextlib import suppress
 from typing import Self
 
+from msgspec import field
+
 from backends.analysis.hosts import find_acting_nodes
 from backends.analysis.moves.batches import list_restart_edits
 from backends.analysis.states import immovable_text
@@ -16,7 +18,7 @@ from backends.model.cluster import Cluster
 from backends.model.consent import AcceptedLoss
 from backends.model.errors import Refused
 from backends.model.findings import Report
-from backends.model.plan import Action, ActionKind, Command
+from backends.model.plan import Action, ActionKind, Command, Unchecked
 from backends.model.replace import replace
 from backends.operations.checks.feasibility import (
     examine_migrations,
@@ -29,7 +31,7 @@ from backends.operations.checks.hold_release import Keep, Release, examine_relea
 from backends.operations.checks.libvirt_down import why_target_is_fenced
 from backends.operations.checks.side_effects import predict_diverted_starts, predict_side_effects
 from backends.operations.checks.state_losses import find_losses, is_start_at_home, require_accepted
-from backends.operations.progress import Stage
+from backends.operations.progress import Progress, Stage
 from backends.operations.sending.sender import Sender
 
 NO_FINDINGS = Report(())
@@ -53,6 +55,8 @@ class ConsentChecker(Sender, frozen=True, kw_only=True):
     findings: Report = NO_FINDINGS
     """The doctor's report at the time of the plan. A guest that a live migration would harm by this
     report never migrates, even if the nodes do not answer later."""
+    doubts: set[Unchecked] = field(default_factory=set)
+    """The unanswered checks that the operator has been told of. All copies of a run share them."""
 
     def allowing(self, stoppable: Collection[str]) -> Self:
         """Return a copy of this run that may stop these guests, and no others."""
@@ -117,7 +121,7 @@ class ConsentChecker(Sender, frozen=True, kw_only=True):
         await require_live(
             self.backend,
             targets,
-            self.report,
+            self._report_doubt,
             {*self.stoppable, *self.expected_to_fail},
             does_not_fit=self.overcommitted,
             unchecked=self.unchecked,
@@ -137,7 +141,13 @@ class ConsentChecker(Sender, frozen=True, kw_only=True):
         if any(vm not in self.unchecked for vm in stopped):
             require_checked(losses.not_checked)
         for doubt in losses.not_checked:
-            self.say(Stage.PREPARING, f"not checked: {doubt}", is_note=True)
+            self._report_doubt(self._subject, doubt)
+
+    def _report_doubt(self, vm: str, doubt: Unchecked) -> None:
+        """Say what could not be checked, unless the plan or an earlier write has."""
+        if doubt not in self.doubts:
+            self.doubts.add(doubt)
+            self.report(Progress(vm, Stage.PREPARING, f"not checked: {doubt}", is_note=True))
 
     async def require_release(
         self, holds: Sequence[Hold], *, source: str | None = None, edits: Sequence[Command] = ()

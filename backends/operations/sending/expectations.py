@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
 
-from backends.model.cluster import CibVersion, Cluster, VMState
+from backends.model.cluster import LOST, CibVersion, Cluster, VMState
 from backends.model.errors import VmferryError
 from backends.model.plan import Action, ActionKind
 from backends.model.text import some_of, span_text
@@ -163,7 +163,8 @@ class Expectations:
             if sets_attribute(resource.agent) and resource.managed:
                 places.update((resource.id, node) for node, _ in resource.roles)
                 places.update(each for each in self._starting if each[0] == resource.id)
-        places -= self._given_up
+        lost = {node.name for node in run.cluster.nodes if node.state in LOST}
+        places = {each for each in places - self._given_up if each[1] not in lost}
         if not places:
             return {}
         cib = read_shared(await run.backend.general_configuration()).root

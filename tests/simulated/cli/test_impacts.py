@@ -130,6 +130,12 @@ def test_an_evacuation_with_consent_ends_as_planned(vmferry, site, impact, way):
     require_no_unnamed_harm(site, impact, plan)
 
 
+def test_a_check_that_could_not_be_made_is_named_once(vmferry, monkeypatch):
+    site = stage(monkeypatch, Impact(Effect.UNKNOWN))
+    ended = vmferry("evacuate", "alpha", "--yes", on=site.backend)
+    assert (ended.out + ended.err).lower().count("not checked: staged") == 1
+
+
 def test_the_audit_foretells_the_failover(vmferry, site, impact):
     audit = ask(vmferry, site, "audit")
     [loss] = [each for each in audit["losses"] if each["nodes"] == ["alpha"]]

@@ -2,9 +2,10 @@
 
 import pytest
 
-from backends.analysis.moves.risks import also_stopped
+from backends.analysis.moves.risks import also_stopped, risks
 from backends.model.overview import Fate
 from backends.model.plan import Action, ActionKind, FailedOperation, Verdict, VerdictKind
+from backends.model.replace import replace
 from backends.operations.planning.proposal import Context
 from backends.operations.workflows.evacuation.plan import EvacuationWay
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
@@ -67,6 +68,23 @@ async def test_a_stop_that_depends_on_timing_is_not_announced_as_certain(backend
     responses = {FailedOperation("web1", "migrate_to", "alpha"): restarts}
     warnings = also_stopped(backend.cluster, verdict, responses, racing=PAIR)
     assert warned_of({"warnings": warnings}, "web1") == {"ldap"}
+
+
+@pytest.mark.parametrize("task", ["stop", "migrate_to"])
+async def test_what_a_fencing_of_the_source_stops_elsewhere_is_only_possible(backend, task):
+    """web2 on bravo depends on a VM that may have left alpha by then."""
+    actions = [Action(ActionKind.FENCE, "alpha", "alpha"), Action(ActionKind.RESTART, "web2")]
+    verdict = Verdict(PAIR, "bravo", VerdictKind.LIVE)
+    responses = {FailedOperation("web1", task, "alpha"): actions}
+    [warning] = also_stopped(backend.cluster, verdict, responses)
+    assert warning.endswith("fails, Pacemaker may also stop the guest of web2")
+
+
+async def test_a_fencing_is_not_said_to_stop_guests_that_may_have_left(backend):
+    vms = [replace(backend.cluster.vm(name), migrate_to_on_fail="fence") for name in PAIR]
+    warning = next(risks(backend.cluster, vms))
+    _, _, guests = warning.partition("Pacemaker fences alpha")
+    assert "mail" in guests and "web1" not in guests and "dns1" not in guests
 
 
 async def test_a_move_of_the_plan_is_no_side_effect_of_another(backend, journal):

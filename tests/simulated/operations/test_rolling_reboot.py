@@ -134,7 +134,8 @@ async def test_a_vm_that_cannot_migrate_live_is_decided_about_beforehand(
     assert "mail cannot migrate live" in plan.left_out["bravo"]
     homes, before = places(backend), boots(backend)["mail"]
     plan = await plan_rolling_reboot(backend, ["bravo"], shut_down=["mail"])
-    await carry_out(rolling_reboot, backend, plan, journal)
+    reports = await carry_out(rolling_reboot, backend, plan, journal)
+    assert "mail is shut down" in [each.text for each in reports]  # not "until you start it"
     assert outline(written(backend)) == outline(plan.commands)
     assert (places(backend), boots(backend)["mail"]) == (homes, before + 1)
     assert found(backend, "mail").own_target_role is None and left_behind(backend) == []

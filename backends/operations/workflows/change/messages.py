@@ -7,7 +7,7 @@ VMs counts them. No message advises the raw command of a step, which would bypas
 from __future__ import annotations
 
 import shlex
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from backends.analysis.states import node_state_text, standing_text
 from backends.journal.intents import AnyChangeIntent, BatchIntent, ChangeIntent
@@ -51,10 +51,13 @@ def describe_batch_wait(waiting: Sequence[ChangeIntent], number: int) -> str:
     return f"waiting for {names} to be {waiting[0].steps[number].until}"
 
 
-def describe_success(cluster: Cluster, intent: AnyChangeIntent) -> str:
-    """Return the last line of an operation whose steps have all taken effect."""
+def describe_success(cluster: Cluster, intent: AnyChangeIntent, restarting: Collection[str]) -> str:
+    """Return the last line of a change whose steps have all taken effect. `restarting`: the VMs
+    that its operation starts again later."""
     if isinstance(intent, BatchIntent):
         return f"finished {describe_batch(intent)}"
+    if intent.kind == ChangeKind.STOP and intent.vm in restarting:
+        return f"{intent.vm} is shut down"
     if intent.kind == ChangeKind.LIFT_PREFERENCE and (home := find_restored_home(intent.steps)):
         return f"{intent.vm} prefers {home} again"
     name = intent.vm or intent.node or ""

@@ -174,7 +174,7 @@ async def _settle_and_close(
                 trips.append((vm.id, sources.get(vm.id), vm.node))
         run.entry.note(Stage.PROVING, "it has taken effect", trips=tuple(trips))
     run.entry.close("done")
-    run.say(Stage.DONE, messages.describe_success(run.cluster, intent))
+    run.say(Stage.DONE, messages.describe_success(run.cluster, intent, run.restarting))
 
 
 # Sending a step

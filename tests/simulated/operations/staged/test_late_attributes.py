@@ -12,7 +12,7 @@ from backends.operations.checklist.tracking import Checklist, advance
 from backends.operations.planning.proposal import Context
 from backends.operations.resume import resume
 from backends.operations.workflows.unstandby import propose_unstandby
-from support.operations.acts import confirm, end_standby
+from support.operations.acts import confirm, end_standby, move
 from support.operations.scene import boots, place, rebooted, typed
 from support.operations.states import service, with_resources
 from support.pacemaker import cibs
@@ -93,6 +93,19 @@ async def test_a_migration_that_waits_for_pingd_stays_protected(backend, journal
     assert "db-primary" in str(error) and "as planned" not in str(error)
     assert rebooted(backend, before) == set()
     assert place(backend, "db-primary") in (source, "charlie")
+
+
+async def test_nothing_waits_for_the_attribute_of_a_lost_node(backend, journal, monkeypatch):
+    """Until the node is fenced, crm_mon shows ping as started there."""
+    monkeypatch.setattr("backends.clusters.simulated.node_faults.FENCING_S", 60.0)
+    add_clone(backend, "ping")
+    ping = service("agent", "charlie", agent="ocf:pacemaker:ping")
+    backend.show(lambda now: with_resources(now, ping))
+    backend.world.guest("web1").memory_bytes = 8 << 30
+    later(4, lambda: backend.world.kill("charlie"))
+    began = time.monotonic()
+    await carry_out(move, backend, "web1", "bravo", journal)
+    assert time.monotonic() - began < 30
 
 
 async def test_it_ends_after_the_migration_and_says_what_it_awaits(backend, journal):

@@ -72,7 +72,7 @@ def with_settings(cluster, **settings):
 async def test_no_migration_begins_while_libvirt_hangs_at_one_end(backend, node):
     backend.show(partial(with_node, name=node, hypervisor=HUNG))
     with pytest.raises(Refused, match="hung"):
-        await require_live(backend, {"web1": "bravo"}, lambda _: None)
+        await require_live(backend, {"web1": "bravo"}, lambda *_: None)
 
 
 async def test_target_that_has_filled_up_needs_consent(backend):
@@ -80,9 +80,9 @@ async def test_target_that_has_filled_up_needs_consent(backend):
     backend.world.state.touch(backend.world.guest("web1"))
     leave_room(backend, bravo=1 << 20)
     await backend.refresh()
-    await require_live(backend, {"web1": "bravo"}, lambda _: None, does_not_fit=["web1"])
+    await require_live(backend, {"web1": "bravo"}, lambda *_: None, does_not_fit=["web1"])
     with pytest.raises(Refused, match="would fail"):
-        await require_live(backend, {"web1": "bravo"}, lambda _: None)
+        await require_live(backend, {"web1": "bravo"}, lambda *_: None)
 
 
 async def test_failure_timeout_is_suspended_since_it_would_end_a_block(backend, journal):
@@ -340,7 +340,7 @@ async def test_parallel_moves_are_judged_together_again_at_their_write(backend, 
 async def test_vm_is_not_moved_while_libvirt_has_it_elsewhere(backend):
     backend.show(partial(with_vm, found_on=("charlie",)))
     with pytest.raises(Refused, match="charlie"):
-        await require_live(backend, {"web1": "bravo"}, lambda _: None)
+        await require_live(backend, {"web1": "bravo"}, lambda *_: None)
 
 
 async def test_open_question_of_a_plan_needs_its_own_consent(backend, journal):
