@@ -10,12 +10,13 @@ from msgspec import Struct
 
 from backends.analysis.constraints import is_move_constraint
 from backends.analysis.op_history import last_operation
-from backends.analysis.states import describe_silence, node_state_text, state_text
+from backends.analysis.states import describe_silence, node_state_text, silent_nodes, state_text
 from backends.model.cluster import (
     VM,
     Author,
     Cluster,
     Failure,
+    HypervisorState,
     Migration,
     Node,
     NodeState,
@@ -61,6 +62,7 @@ _NODE_SEVERITY = {
     NodeState.OFFLINE: Severity.BAD,
 }
 _GONE = (NodeState.UNCLEAN, NodeState.OFFLINE)
+_NOT_BEGUN = (Phase.REQUESTED, Phase.WAITING)
 _VM_SEVERITY = {
     VMState.RUNNING: Severity.GOOD,
     VMState.FAILED: Severity.BAD,
@@ -141,14 +143,16 @@ def _changes(before: Cluster, after: Cluster) -> Iterator[_Change]:
             node=name,
         )
     vms = {vm.id: vm for vm in before.vms}
-    migrations = {m.vm: m for m in before.migrations}
-    moving = {m.vm: m for m in after.migrations}
+    # A move that waits for its turn is no migration: it can be withdrawn, but cannot fail.
+    migrations = {m.vm: m for m in before.migrations if _has_begun(m, after)}
+    moving = {m.vm: m for m in after.migrations if m.phase not in _NOT_BEGUN}
     for vm in after.vms:
         known = vms.pop(vm.id, None)
         if vm.id in migrations or vm.id in moving:
             yield from _of_migration(migrations.get(vm.id), moving.get(vm.id), vm)
         if known is not vm and (known is None or _told(known) != _told(vm)):
-            yield from _of_vm(known, vm, migrations.get(vm.id))
+            if not _only_seems_recovered(known, vm, after):
+                yield from _of_vm(known, vm, migrations.get(vm.id))
             if known is not None:
                 yield from _of_constraints(before, after, known, vm)
     for name in vms:
@@ -172,6 +176,21 @@ def _changes(before: Cluster, after: Cluster) -> Iterator[_Change]:
         yield _Change("fencing", severity, text, node=fencing.node, state=fencing.status)
 
 
+def _has_begun(migration: Migration, later: Cluster) -> bool:
+    """A short migration can begin and end between two states."""
+    vm = later.vm(migration.vm)
+    has_arrived = vm is not None and vm.state is VMState.RUNNING and vm.node == migration.target
+    return migration.phase not in _NOT_BEGUN or has_arrived
+
+
+def _only_seems_recovered(before: VM | None, after: VM, cluster: Cluster) -> bool:
+    """Only libvirt knows that a guest is paused or gone. Without it, the VM counts as running."""
+    if before is None or after.state is not VMState.RUNNING or after.node != before.node:
+        return False
+    was_unwell = before.state is VMState.PAUSED or before.missing
+    return was_unwell and after.node in silent_nodes(cluster)
+
+
 def failure_text(failure: Failure) -> str:
     reason = f": {cite(failure.reason, failure.resource)}" if failure.reason else ""
     return f"{failure.task} of {failure.resource} failed on {failure.node}{reason}"
@@ -187,7 +206,7 @@ def _of_cluster(before: Cluster, after: Cluster) -> Iterator[_Change]:
     if before.queried_node != after.queried_node and before.queried_node and after.queried_node:
         text = f"now querying {after.queried_node} instead of {before.queried_node}"
         yield _Change("voice", Severity.WARNING, text, node=after.queried_node)
-    if before.maintenance != after.maintenance and after.maintenance is not None:
+    if bool(before.maintenance) != after.maintenance and after.maintenance is not None:
         word = "is in" if after.maintenance else "left"
         yield _Change(
             "maintenance",
@@ -195,15 +214,26 @@ def _of_cluster(before: Cluster, after: Cluster) -> Iterator[_Change]:
             f"the cluster {word} maintenance mode",
             state="on" if after.maintenance else "off",
         )
+    yield from _of_sources(before, after)
+
+
+def _of_sources(before: Cluster, after: Cluster) -> Iterator[_Change]:
+    """Only an answer ends a silence. Pacemaker's silence names the node that was asked last."""
     old = {(stale.source, stale.node) for stale in before.stale}
-    new = {(stale.source, stale.node) for stale in after.stale}
     for stale in after.stale:
         if (stale.source, stale.node) not in old:
             text = describe_silence(stale.source, stale.node, stale.reason)
             yield _Change("stale", Severity.WARNING, text, node=stale.node)
+    new = {(stale.source, stale.node) for stale in after.stale}
     for source, name in sorted(old - new, key=str):
-        where = f" on {name}" if name else ""
-        yield _Change("fresh", Severity.GOOD, f"{source}{where} is responding again", node=name)
+        if source == "pacemaker":
+            name, has_answered = after.queried_node, after.stale_pacemaker() is None
+        else:
+            node = after.node(name or "")
+            has_answered = node is not None and node.hypervisor.state is HypervisorState.UP
+        if has_answered:
+            where = f" on {name}" if name else ""
+            yield _Change("fresh", Severity.GOOD, f"{source}{where} is responding again", node=name)
 
 
 def _of_node(before: Node | None, after: Node) -> Iterator[_Change]:
@@ -307,8 +337,6 @@ def _standing(vm: VM) -> str:
 def _describe_phase(migration: Migration) -> str:
     """Say in a sentence what a migration is doing now."""
     vm = migration.vm
-    if migration.phase is Phase.REQUESTED:
-        return f"the migration of {vm} has been requested"
     if migration.phase is Phase.COPYING and not (migration.total_bytes or migration.preparation):
         return f"{vm} is migrating"
     return f"the migration of {vm} is {migration.activity}"

@@ -30,6 +30,7 @@ from support.core.clusters import NODES, make_cluster, vm
 
 BASE = replace(make_cluster(vm()), queried_node="alpha", taken_at=7.0)
 COPYING = Migration("web1", "alpha", "bravo", Phase.COPYING)
+WAITING = replace(BASE, migrations=(replace(COPYING, phase=Phase.WAITING),))
 PREFER = Constraint("cli-prefer-web1", "web1", "bravo", ConstraintKind.PREFER)
 LIBVIRT = StaleSource("libvirt", "bravo", 1.0, "connection refused")
 PACEMAKER = StaleSource("pacemaker", None, 1.0, "no route")
@@ -53,6 +54,10 @@ def libvirt(state: HypervisorState) -> Cluster:
     return replace(BASE, nodes=nodes, stale=stale)
 
 
+def no_answer_from(node: str) -> Cluster:
+    return replace(BASE, stale=(replace(PACEMAKER, node=node),))
+
+
 GOOD, NEUTRAL, WARNING, BAD = Severity.GOOD, Severity.NEUTRAL, Severity.WARNING, Severity.BAD
 UP, DOWN = HypervisorState.UP, HypervisorState.DOWN
 Case = tuple[Cluster, Cluster, list[tuple[str, Severity]]]
@@ -67,6 +72,10 @@ CASES: list[Case] = [
     (replace(BASE, stale=(PACEMAKER,)), BASE, [("fresh", GOOD)]),
     (libvirt(UP), libvirt(DOWN), [("stale", WARNING)]),
     (libvirt(DOWN), libvirt(UP), [("fresh", GOOD)]),
+    (libvirt(DOWN), libvirt(HypervisorState.UNKNOWN), []),
+    (libvirt(DOWN), replace(BASE, nodes=NODES[::2]), [("node-removed", WARNING)]),
+    (no_answer_from("alpha"), no_answer_from("bravo"), [("stale", WARNING)]),
+    (replace(BASE, maintenance=None), BASE, []),
     (BASE, node_is(NodeState.UNCLEAN), [("node", BAD)]),
     (BASE, node_is(NodeState.STANDBY), [("node", WARNING)]),
     (node_is(NodeState.OFFLINE), BASE, [("node", GOOD)]),
@@ -92,6 +101,13 @@ CASES: list[Case] = [
     (migrating(), migrating(replace(COPYING, remaining_bytes=7)), []),
     (migrating(), with_vm(vm(node="bravo")), [("migration-done", GOOD)]),
     (migrating(), BASE, [("migration-failed", BAD)]),
+    (BASE, WAITING, []),
+    (WAITING, BASE, []),
+    (migrating(replace(COPYING, phase=Phase.REQUESTED)), BASE, []),
+    (WAITING, migrating(), [("migration-started", NEUTRAL)]),
+    (WAITING, with_vm(vm(node="bravo")), [("migration-done", GOOD)]),
+    (WAITING, with_vm(vm(node="charlie")), [("vm-moved", WARNING)]),
+    (WAITING, with_vm(vm(node=None, state=VMState.STOPPED)), [("vm", WARNING)]),
     (
         migrating(),
         with_vm(vm(node=None, state=VMState.UNKNOWN)),
@@ -120,6 +136,21 @@ def test_each_event_is_reported_once(
     events = changes(before, replace(after, taken_at=9.0))
     assert [(event.kind, event.severity) for event in events] == expected
     assert all(event.at == 9.0 and event.text for event in events)
+
+
+def test_the_node_that_answers_is_the_one_that_responds_again() -> None:
+    [event] = changes(no_answer_from("bravo"), BASE)
+    assert event.text == "pacemaker on alpha is responding again"
+
+
+@pytest.mark.parametrize(
+    "unwell", [{"state": VMState.PAUSED}, {"state": VMState.UNKNOWN, "missing": True}]
+)
+def test_a_guest_does_not_recover_because_its_libvirt_falls_silent(unwell) -> None:
+    running = vm(node="bravo")
+    before = replace(libvirt(UP), vms=(replace(running, **unwell),))
+    assert [e.kind for e in changes(before, replace(libvirt(DOWN), vms=(running,)))] == ["stale"]
+    assert [e.severity for e in changes(before, replace(libvirt(UP), vms=(running,)))] == [GOOD]
 
 
 def test_earlier_events_are_not_repeated() -> None:
