@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from backends.analysis.moves.capacity import Capacity, free_memory_bytes
 from backends.analysis.moves.footprint import needed_bytes, on_arrival
 from backends.model.audit import Audit, Fate, LossReport, VMFate
-from backends.model.cluster import VM, Cluster
+from backends.model.cluster import VM, Cluster, Phase
 from backends.model.replace import replace
 from backends.model.text import all_of, bytes_text
 
@@ -39,10 +39,19 @@ def memory_state(cluster: Cluster, needed: Counter[str]) -> object:
         may_be_short and [vm.resident_bytes for vm in cluster.vms],
         [vm.on_huge_pages for vm in cluster.vms],
         [
-            (each.vm, each.target, may_be_short and (each.percent or 0) // 10)
-            for each in cluster.migrations
+            (vm.id, target, may_be_short and share and round(share, 1))
+            for vm, target, share in _list_copies(cluster)
         ],
     )
+
+
+def _list_copies(cluster: Cluster) -> Iterator[tuple[VM, str, float | None]]:
+    """Yield each migrating VM, its target, and the share of its memory that is there, if known."""
+    for each in cluster.migrations:
+        if each.target and (vm := cluster.vm(each.vm)) is not None:
+            share = each.share_on_target(on_huge_pages=vm.on_huge_pages)
+            is_unseen = each.phase is Phase.COPYING and not (each.total_bytes or each.preparation)
+            yield vm, each.target, None if is_unseen else share
 
 
 def with_memory(cluster: Cluster, audit: Audit) -> Audit:
@@ -65,18 +74,21 @@ def _fates(cluster: Cluster, report: LossReport, unknown: set[str]) -> Iterator[
     for each in report.vms:
         if each.target != each.node and (vm := cluster.vm(each.vm)) is not None:
             capacity.vacate(vm, each.node)
-    for migration in cluster.migrations:
-        vm = cluster.vm(migration.vm)
-        if vm is not None and migration.target and migration.source in report.loss.nodes:
-            # The migration ends with its source, and the target frees what was copied.
-            capacity.vacate(vm, migration.target, share=(migration.percent or 0) / 100)
+    unmeasured = set()
+    for copied, node, share in _list_copies(cluster):
+        # A VM that the loss stops or places anew takes its memory only once.
+        if copied.node in report.loss.nodes or any(each.vm == copied.id for each in report.vms):
+            capacity.vacate(copied, node, share=share or 0)
+            if share is None:
+                unmeasured.add(node)
     for each in report.vms:
         vm, target = cluster.vm(each.vm), each.target
         if vm is None or target is None or target == each.node:
             yield each
             continue
         vm = on_arrival(vm, is_live=each.fate is Fate.MOVED)
-        if not capacity.is_known(vm, target):
+        may_fit_after_all = target in unmeasured and not capacity.fits([vm], target)
+        if not capacity.is_known(vm, target) or may_fit_after_all:
             unknown.add(target)
             yield each
         elif capacity.fits([vm], target) or each.fate is Fate.WRONG_DATA:  # the worse of the two

@@ -469,6 +469,13 @@ class Migration(msgspec.Struct, frozen=True):
         left_bytes = self.counts[-1].left_bytes if self.counts else unsent
         return 100.0 * max(0.0, min(1.0, 1 - left_bytes / size))
 
+    def share_on_target(self, *, on_huge_pages: bool | None) -> float:
+        """How much of the guest's memory the target is known to hold, 0–1. QEMU reserves all huge
+        pages at once, and later passes only overwrite what the first has sent."""
+        if self.counts or (self.iteration or 1) > 1 or (on_huge_pages and self.total_bytes):
+            return 1.0
+        return (self.percent or 0) / 100
+
 
 class Failure(msgspec.Struct, frozen=True):
     """A failed operation that Pacemaker remembers until it is cleaned up."""

@@ -36,11 +36,10 @@ def expect_memory(cluster: Cluster, pending: Mapping[str, str]) -> Cluster:
     capacity = Capacity(cluster)
     for name, target in pending.items():
         vm, migration = cluster.vm(name), cluster.migration(name)
-        copied = (migration.percent or 0) / 100 if migration else 0
-        if vm is None or vm.node is None or vm.node == target or copied == 1:
+        has_arrived = migration is not None and migration.percent == 100
+        if vm is None or vm.node is None or vm.node == target or has_arrived:
             continue
-        if vm.on_huge_pages and migration is not None and migration.total_bytes:
-            copied = 1  # QEMU has reserved them all on the target.
+        copied = migration.share_on_target(on_huge_pages=vm.on_huge_pages) if migration else 0
         capacity.vacate(vm, vm.node)
         capacity.occupy(vm, target)
         capacity.vacate(vm, target, share=copied)  # The target's figure includes that already.

@@ -145,7 +145,7 @@ class SnapshotBuilder:
             guest = state.guests[vm]
             migration = migration_of(state, guest)
             if migration is not None and migration.target and migration.target != guest.host:
-                copied = (migration.percent or 0) / 100
+                copied = migration.share_on_target(on_huge_pages=False)
                 memory[migration.target] += round(copied * guest.resident_bytes)
         for host in state.hosts.values():
             node = build_node(state, host, memory[host.name], work[host.name])

@@ -20,7 +20,15 @@ from backends.model.audit import (
     LossReport,
     VMFate,
 )
-from backends.model.cluster import Failure, Fencing, HypervisorState, LibvirtStatus, NodeState
+from backends.model.cluster import (
+    Failure,
+    Fencing,
+    HypervisorState,
+    LibvirtStatus,
+    Migration,
+    NodeState,
+    Phase,
+)
 from backends.model.plan import BLOCKED, Action, ActionKind
 from backends.model.replace import replace
 from backends.model.resources import Resource
@@ -216,3 +224,37 @@ def test_recent_days_have_their_name() -> None:
     assert day_text(NOON - 3600, NOON) == "today 11:00"
     assert day_text(NOON - 2 * DAY_S, NOON) == "Tuesday"
     assert day_text(NOON - 7 * DAY_S, NOON) == "2026-12-17"
+
+
+def audit_during_copy(used_gib, lost="alpha", on_huge_pages=False, **figures):
+    """web1 has 8 GiB, and migrates to bravo, which has 16 GiB."""
+    guest = replace(vm(), memory_bytes=8 * GiB, on_huge_pages=on_huge_pages)
+    bravo = replace(
+        NODES[1],
+        memory_bytes=16 * GiB,
+        memory_used_bytes=used_gib * GiB,
+        free_huge_pages_bytes=(16 - used_gib) * GiB,
+    )
+    copy = Migration("web1", "alpha", "bravo", Phase.COPYING, **figures)
+    cluster = replace(make_cluster(guest, nodes=(NODES[0], bravo, NODES[2])), migrations=(copy,))
+    return with_memory(cluster, Audit((judge_loss(cluster, Loss((lost,)), [MOVE]),)))
+
+
+BUSY = {"total_bytes": 8 * GiB, "remaining_bytes": 8 * GiB}
+
+
+@pytest.mark.parametrize("lost", ["alpha", "charlie"])
+@pytest.mark.parametrize("stage", [{"iteration": 2}, {"iteration": 1, "on_huge_pages": True}])
+def test_a_guest_does_not_compete_with_its_own_copy_for_memory(lost, stage) -> None:
+    assert audit_during_copy(12, lost, **BUSY, **stage).is_survived
+    assert audit_during_copy(12, lost, **BUSY, **stage).is_memory_known
+
+
+def test_a_copy_that_has_sent_nothing_frees_nothing() -> None:
+    assert not audit_during_copy(12, **BUSY, iteration=1).is_survived
+
+
+def test_a_copy_without_figures_leaves_a_shortage_on_its_target_open() -> None:
+    assert audit_during_copy(12).is_survived
+    assert not audit_during_copy(12).is_memory_known
+    assert audit_during_copy(4).is_memory_known
