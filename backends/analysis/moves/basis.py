@@ -57,6 +57,8 @@ class Copy(Struct, frozen=True):
     resident_bytes: int | None = None
     sharing: float = 1.0
     """How many copies left its source meanwhile, on average, with itself."""
+    most_dirtied_share: float = 1.0
+    """The most of a pass that the next one can have sent again."""
 
 
 class Basis(Struct, frozen=True):
@@ -114,6 +116,7 @@ def list_copies(
                 each.speed_limit_bytes_per_s,
                 each.sent_bytes,
                 each.resident_bytes,
+                most_dirtied_share=_most_dirtied_share(each),
             )
         )
     for vm in cluster.vms:
@@ -122,6 +125,13 @@ def list_copies(
             if not any(abs(copy.duration_s - each) < _SAME_S for each in known):
                 copies.append(copy)
     return _with_sharing(sorted(copies, key=lambda each: each.ended_at)[-_MOST_COPIES:])
+
+
+def _most_dirtied_share(result: MigrationResult) -> float:
+    """Each pass is this share of the one before, and the last one has fitted into the pause."""
+    if not result.passes or not result.pause_ms or result.duration_s <= 0:
+        return 1.0
+    return math.pow(result.pause_ms / 1000 / result.duration_s, 1 / max(1, result.passes - 1))
 
 
 def _read_arrival(vm: VM, route_of: Callable[[VM], str]) -> Copy | None:
@@ -244,8 +254,9 @@ def _overhead_s(memory_bytes: int, sent_bytes: float) -> float:
 
 def _first_pass_bytes(last: _Timing, sample: GuestSample) -> int:
     """Only the guest's last migration shows how many pages are zeros. That included the later
-    passes, and the guest may have touched more of its memory since."""
-    first = last.sent_bytes * (1 - dirtied_share(sample, last.bytes_per_s))
+    passes, and the guest may have become busier or touched more of its memory since."""
+    resent_share = min(dirtied_share(sample, last.bytes_per_s), last.copy.most_dirtied_share)
+    first = last.sent_bytes * (1 - resent_share)
     if sample.resident_bytes and last.copy.resident_bytes:
         first += sample.resident_bytes - last.copy.resident_bytes
     return max(MiB, round(first))

@@ -104,6 +104,20 @@ def test_a_vm_takes_as_long_as_last_time_less_the_agents_part(limit, dirty):
     assert forecast(vm, GuestSample(dirty, 9 * GiB, GiB)).expected_s == pytest.approx(64.6, abs=0.2)
 
 
+@pytest.mark.parametrize(
+    ("took_s", "pause_ms", "passes", "dirty_mib", "expected_s"),
+    [(61, 135, 2, 15, 97), (61, 135, 3, 15, 97), (61, 135, 2, 0, 61), (97, 569, 6, 15, 97)],
+)
+def test_the_forecast_follows_the_guests_present_load(
+    took_s, pause_ms, passes, dirty_mib, expected_s
+):
+    """Measured at 40 MiB/s: 61 s for a quiet guest, and 97 s while it writes 15 MiB/s."""
+    vm = replace(large_vm(), memory_bytes=2560 << 20)
+    last = MigrationResult("db", "bravo", "alpha", took_s, took_s * 40 << 20, pause_ms, passes)
+    estimate = forecast(vm, GuestSample(dirty_mib << 20), [last])
+    assert estimate.expected_s == pytest.approx(expected_s, rel=0.06)
+
+
 def test_the_size_of_the_other_vm_is_what_it_uses():
     sample = replace(IDLE, others_used_bytes={"web": 48 * GiB})
     assert forecast(large_vm(), sample, others=[migrated()]).expected_s > 290
