@@ -75,7 +75,8 @@ def presence(cluster: Cluster, vm: VM) -> Presence:
     if (known := _PRESENCES.get(vm.state)) is not None:
         return known
     if vm.state is not VMState.UNKNOWN:
-        return Presence.RUNS if failed_migration(vm) is not None else Presence.UNKNOWN
+        runs_on = failed_migration(vm) is not None or is_guarded_after_migration(vm)
+        return Presence.RUNS if runs_on else Presence.UNKNOWN
     node = cluster.node(vm.node or "")
     return Presence.LOST if node and node.state is NodeState.UNCLEAN else Presence.UNKNOWN
 

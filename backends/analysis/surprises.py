@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Collection
 
 from backends.analysis.blame import (
@@ -140,8 +141,10 @@ class GuestLedger:
         return notes
 
     def surprises(self, consented: Collection[str]) -> dict[str, str]:
-        """A sentence by VM. No consent covers a guest that runs twice."""
+        """A sentence by VM; the guests of a lost node share one. No consent covers a guest that
+        runs twice."""
         sentences = {}
+        lost_together = defaultdict[str, list[str]](list)
         failed = {each.resource for each in self.failures if each.task.startswith("migrate_")}
         warned = {then: first for first, then in self._risks if first in failed}
         for name in self.guests:
@@ -153,6 +156,12 @@ class GuestLedger:
                 if name in warned and not cause:
                     why = f"after the failed migration of {warned[name]}"
                     sentences[name] = f"{name} {fate} {why}, as the plan had warned"
+                if fate.startswith("was ") and cause.startswith(" (its node "):
+                    plural = f"were {fate.removeprefix('was ')} without your confirmation"
+                    lost_together[plural + cause.replace("its", "their", 1)].append(name)
+        for ending, names in lost_together.items():
+            if len(names) > 1:
+                sentences |= dict.fromkeys(names, f"{all_of(names)} {ending}")
         for vm in self._last.vms:
             nodes = _copies(self._last, vm.id)
             if len(nodes) > max(1, len(_copies(self._first, vm.id))):

@@ -142,9 +142,9 @@ def _rank_keys(
     if ProblemKind.FENCING_FAILED in problems:
         yield from ("confirm_fencing", "why")
     yield from _suggest_for_selection(view, cluster, chosen)
-    yield from (each.id or "" for each in view_keys if each.action != "mark")
     if problems or monitor.unread:
-        yield "problem.next"
+        yield from ("problem.next", "why")
+    yield from (each.id or "" for each in view_keys if each.action != "mark")
     yield from _USUAL
     yield from (each.id or "" for each in view_keys)  # This adds the key that marks.
     yield from _ALWAYS

@@ -203,7 +203,7 @@ class StatusLine(Widget):
             words, room = headline(self.health, worst, now), longest - len(more) - 2
             if (down := unnamed(self.health, worst)) and room - len(words) >= _SHORTEST:
                 words += f" ({casualties_text(down, now)})"
-            text = styled(f"{mark.glyph} {cut(words, room)}{more}", mark.tone)
+            text = styled(f"{mark.glyph} {_shorten(words, room)}{more}", mark.tone)
             if self.health.casualties(worst):
                 text = text.stylize("bold reverse")
             yield text.stylize(Style.from_meta({"problem": True}))
@@ -216,7 +216,10 @@ class StatusLine(Widget):
         """Whether the cluster can lose any node, or which one it cannot, and why."""
         reason = why_no_failover(audit, self._clock())
         well = audit.is_survived and not audit.has_reservations
-        text = f"no failover: {reason}" if reason else _describe_failover(audit, self._clock())
+        text = _describe_failover(audit, self._clock())
+        if reason:
+            has_lost_one = self.cluster and any(node.state in SILENT for node in self.cluster.nodes)
+            text = f"no {'other ' if has_lost_one else ''}node may fail: {reason}"
         if self.health.worst is not None and len(text) > longest:
             text = text.partition(":")[0]  # one message at a time
             if len(text) > longest and not reason and (vital := _list_vital_nodes(audit)):
@@ -225,7 +228,7 @@ class StatusLine(Widget):
                 text = "failover" if well else "at risk"
         elif len(text) > longest:
             text = text.partition(" (")[0]
-        text = cut(escape_control(text), longest)
+        text = _shorten(escape_control(text), longest)
         if well and not audit.is_memory_known:
             return Content.styled(f"? {text}", MUTED)
         return Content.styled(f"{'✔' if well else '⚠'} {text}", "$success" if well else "$warning")
@@ -279,6 +282,11 @@ class StatusLine(Widget):
                 MUTED,
             ),
         )
+
+
+def _shorten(text: str, room: int) -> str:
+    """Leave out the clause after the colon if it does not fit, instead of cutting its words."""
+    return text if len(text) <= room else cut(text.partition(": ")[0], room)
 
 
 def _describe_failover(audit: Audit, now: float) -> str:

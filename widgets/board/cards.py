@@ -53,6 +53,7 @@ _WIDE = 34
 """Cells from which a card has words and a bar instead of short forms."""
 _SHORTEST_BAR = 4
 _SHORTEST_NODE = 5
+_SHORTEST_NAME = 10
 _CLOSE = 2
 """A timeout threatens if it is less than so many times the time left away."""
 
@@ -202,6 +203,8 @@ def _complete_single_line(
     if state is not None:
         text, tone = state
         word = text.partition(":")[0]
+        if width - _count_cells(title[:1]) - cell_len(word) < min(_SHORTEST_NAME, len(card.vm.id)):
+            return []  # The glyph says it too.
         if cell_len(word) > room:
             return [(word, tone)]  # The name and the state matter more than badges.
         return [(word, tone), *signs]

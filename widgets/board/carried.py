@@ -202,12 +202,12 @@ def _outlook(offer: DropVerdict, estimates: Sequence[Estimate], room: int) -> li
         return [("may not finish", Tone.WARN)]
     if not estimates or any(each.copied_bytes is None or each.option for each in estimates):
         return []
-    if any(each.expected_s is None for each in estimates):
+    if len(estimates) > 1 or estimates[0].expected_s is None:  # Only the plan knows their order.
         text = bytes_text(sum(each.copied_bytes or 0 for each in estimates))
         whole = f"{text} to copy"
     else:
-        text = about(max(each.expected_s or 0 for each in estimates))
-        whole = f"{text} each" if estimates[1:] else f"takes {text}"
+        text = about(estimates[0].expected_s)
+        whole = f"takes {text}"
     return [(whole if cell_len(whole) <= room else text, Tone.TEXT)]
 
 

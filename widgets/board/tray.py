@@ -15,7 +15,7 @@ from widgets.base.selection import Selection
 from widgets.board.scene import Card, Column
 
 _TITLE = " not running "
-_TITLE_IF_UNKNOWN = " state unknown "
+_TITLE_IF_UNKNOWN = " unknown "
 _LONGEST_NAME = 28
 _MORE_CELLS = len(" +9999 ")
 
@@ -51,7 +51,7 @@ def _text(card: Card, names: Names = NO_NAMES) -> Span:
 def paint_tray(
     tray: Column, width: int, selection: Selection, names: Names, look: StyleLookup
 ) -> Line:
-    is_unknown = all(card.vm.state is VMState.UNKNOWN for card in tray.cards)
+    is_unknown = {card.vm.state for card in tray.cards} == {VMState.UNKNOWN}
     title = _TITLE_IF_UNKNOWN if is_unknown else _TITLE
     line, x = row(len(_TITLE), [(title, Tone.MUTED)], look=look), len(_TITLE)
     visible = places(tray, width, selection.vm)

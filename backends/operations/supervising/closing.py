@@ -95,7 +95,7 @@ class ClosingCheck:
                 harms = await self._judge_guests()
                 if not harms and not has_acted:
                     raise  # A refusal stays a refusal.
-                for text in harms.values():
+                for text in dict.fromkeys(harms.values()):
                     if text not in error.what:
                         setbacks.append(Setback(WorkflowFailed(text), {}))
                 raise await self._conclude(setbacks) from error
@@ -113,7 +113,7 @@ class ClosingCheck:
             surprises = self._supervisor.expectations.describe_missed()
         if surprises:
             fix = f"`vmferry why {next(iter(surprises))}` explains what happened"
-            texts = [*surprises.values()]
+            texts = [*dict.fromkeys(surprises.values())]
             if self._subject not in surprises and (own := self._ledger.describe(self._subject)):
                 texts.append(own)
             raise await self._conclude([Setback(WorkflowFailed("; ".join(texts), fix=fix), {})])

@@ -164,7 +164,10 @@ async def test_a_lost_node_fails_a_move_only_if_it_is_involved(context, node, fa
     proposal = await propose_move(context, ["gitlab"], "alpha")
     once(context.backend, lambda: place(context.backend, "gitlab") == "alpha", lose_node)
     if fails:
-        assert "without your confirmation" in (await failure_of(confirm_and_run(proposal))).what
+        what = (await failure_of(confirm_and_run(proposal))).what
+        assert (
+            what.count("without your confirmation") == 1 and "their node charlie was lost" in what
+        )
     else:
         assert "bravo was lost" in notes(await confirm_and_run(proposal))["web2"]
 

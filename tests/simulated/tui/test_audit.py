@@ -87,7 +87,7 @@ async def test_no_verdict_outlives_a_lost_node(
         await operator.until_sees("checking failover")
         assert not operator.sees("N+1 OK")
         answer.set()
-        await operator.until_sees("no failover: the cluster would have no quorum")
+        await operator.until_sees("no other node may fail: the cluster would have no quorum")
 
 
 async def test_the_mark_follows_memory_fencing_and_acts_during_a_migration(

@@ -76,3 +76,8 @@ async def test_a_letter_means_the_same_in_every_view(backend, journal) -> None:
                 if len(binding.key) == 1:
                     meanings.setdefault(binding.key, set()).add(binding.description.split()[0])
         assert {key: words for key, words in meanings.items() if len(words) > 1} == {}
+
+
+async def test_why_stays_in_sight_on_a_narrow_screen_when_something_is_wrong(journal) -> None:
+    async with at_the_app(SimulatedBackend(4, 24, 1, 0, "night"), journal, (80, 24)) as operator:
+        await operator.until_sees("n Problem  w Why")

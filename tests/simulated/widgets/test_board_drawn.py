@@ -203,6 +203,9 @@ async def test_vms_that_run_nowhere_have_a_place_only_when_there_are_any() -> No
         lost = vm("lost01", "node99")
         await hands.show(replace(make_cluster(), vms=(*make_cluster().vms, stopped, lost)))
         assert "not running  ✖ off01 DOWN  ● lost01 running" in hands.board.render_line(39).text
+        hands.board.filter_text = "web"
+        await hands.pilot.pause()
+        assert "unkno" not in hands.board.render_line(39).text
 
 
 async def test_the_filter_hides_and_counts() -> None:

@@ -134,6 +134,13 @@ def test_markup_is_shown_and_not_obeyed() -> None:
     assert "[red]web[/]" in text_of(strips[0])
 
 
+@pytest.mark.parametrize(("width", "has_word"), [(17, False), (30, True)])
+def test_a_state_does_not_crowd_out_the_name(width: int, has_word: bool) -> None:
+    card = Card(replace(vm("db-replica", "a"), state=VMState.STARTING))
+    text = text_of(paint_card(card, width, 1, plain_look, Background.PLAIN, False)[0])
+    assert "db-replica" in text and ("starting" in text) is has_word
+
+
 def test_an_escape_sequence_is_seen() -> None:
     assert escape_control("web\x1b[31m") == "web␛[31m"
     assert escape_control("a\u202eb") == "a\N{REPLACEMENT CHARACTER}b"

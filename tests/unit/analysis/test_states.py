@@ -6,10 +6,11 @@ import pytest
 
 from backends.analysis import placement
 from backends.analysis.moves.verdict import refusal
-from backends.analysis.states import why_no_vm_starts
+from backends.analysis.states import presence, why_no_vm_starts
 from backends.audit.obstacles import Configured
 from backends.model.audit import Fate, Loss, LossReport, VMFate
-from backends.model.cluster import NodeState
+from backends.model.cluster import NodeState, VMState
+from backends.model.commands.resource_commands import HELD
 from backends.model.replace import replace
 from backends.pacemaker.cib.obstacles import Obstacles
 from support.core.clusters import NODES, make_cluster, vm
@@ -44,3 +45,9 @@ def test_a_placement_names_the_preference_that_is_outweighed(score: int, ending:
     cluster = make_cluster(vm("web1"))
     found = placement.of_vm(cluster, cluster.vms[0], {"alpha": 100, "bravo": score})
     assert found.reasons == (f"alpha has the highest score for it (100){ending}",)
+
+
+@pytest.mark.parametrize("missing", [False, True])
+def test_a_guest_counts_as_up_while_an_abort_has_it_probed_again(missing: bool) -> None:
+    guarded = replace(vm(state=VMState.BLOCKED), own_maintenance=HELD, missing=missing)
+    assert presence(make_cluster(guarded), guarded).is_up is not missing
