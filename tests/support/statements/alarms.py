@@ -14,7 +14,9 @@ from collections.abc import Sequence
 from support.statements.record import FAULTS, Document, Kind, Record
 
 _GRADES = ("OK", "WARNING", "CRITICAL", "UNKNOWN")
-_HEADER_ALARMS = re.compile(r"no failover|cannot afford|must not fail|at risk|NO QUORUM|FAILED|✖")
+_HEADER_ALARMS = re.compile(
+    r"no failover|no (other )?node may fail|cannot afford|must not fail|at risk|NO QUORUM|FAILED|✖"
+)
 _SETTINGS = (Kind.STANDBY, Kind.MAINTENANCE, Kind.UNMANAGED, Kind.BAN)
 
 
