@@ -21,6 +21,17 @@ class Remedy(Struct, frozen=True):
 
 _REMEDIES = (
     Remedy(
+        "AppArmor denied",
+        "allow that access in /etc/apparmor.d on {node}, as on the nodes where the guest runs",
+        (Topic.STORAGE,),
+    ),
+    Remedy(
+        "SELinux denied",
+        "compare the SELinux labels and booleans on {node} with those of the other nodes; "
+        "`ausearch -m avc | audit2why` there names the cause",
+        (Topic.STORAGE,),
+    ),
+    Remedy(
         "secret not found|secret .* does not have a value",
         "define the secret on {node} and each other node that lacks it, with the same UUID and "
         "value (virsh secret-define, secret-set-value)",
@@ -87,7 +98,8 @@ _REMEDIES = (
     Remedy(
         'failed to get .*" lock|is locked|failed to acquire lock',
         "look on every node for the process that has the disk open; it may be the guest itself, "
-        "so do not kill it or break the lock",
+        "so do not kill it or break its lock. If the guest's last node was fenced, an NFS server "
+        "may still hold that node's lock; boot that node, or clear its locks on the server",
         (Topic.LOCKING,),
     ),
     Remedy(
@@ -152,7 +164,7 @@ def fix_for(error: OperationError) -> str | None:
     if (remedy := _remedy(error)) is None:
         return None if operation.of_fence_device else _fix_for_timeout(operation)
     node = (operation.peer or "the target") if operation.task == "migrate_to" else operation.node
-    return f"{remedy.fix.format(node=node)}; see `vmferry doctor --vm {operation.resource}`"
+    return remedy.fix.format(node=node)
 
 
 def _fix_for_timeout(operation: FailedOperation) -> str | None:

@@ -10,8 +10,9 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
+from backends.logs.denials import denied_file, describe_denial
 from backends.logs.fence_agents import RESULTS, find_device_error
-from backends.logs.sources import OUTPUT
+from backends.logs.sources import DENIED, OUTPUT
 from backends.model.failures import FailedOperation, OperationError
 from backends.model.logs import Gap, Level, LogLine, Source
 from backends.model.text import all_of
@@ -21,7 +22,7 @@ _MIGRATED = "shutting down, reason=migrated"
 """libvirt logs this on the source once the guest runs on the target."""
 CANDIDATES = (
     "output|stderr|_0:[0-9]|error|crit|PRIORITY.{3,5}[0-3]|^qemu:|Killed process|"
-    f"{_MIGRATED}|{RESULTS}"
+    f"{_MIGRATED}|{RESULTS}|{DENIED}"
 )
 """A pattern of `LogRequest` for all lines that are looked at here."""
 _SLACK_S = 2.5
@@ -46,6 +47,7 @@ _CONSEQUENCE = re.compile(
     r"|^\S+: (Not a migration stream|load of migration failed: [\w/ ]+)$"
 )
 """What one end sees when the other has failed."""
+_REFUSED = re.compile("permission denied|not permitted", re.IGNORECASE)
 _OF_OPTION = re.compile(r"\S+: -\w+ ")
 """While QEMU starts, its errors begin with the option that it could not apply."""
 _DECORATION = re.compile(
@@ -83,6 +85,8 @@ def diagnose(
         *_output(operation, during),
         *_errors(operation, suspects),
     ]
+    if not messages and (denial := _find_denial(operation, suspects, "")):
+        return OperationError(operation, denial[1], denial[0], had_arrived=arrived is not None)
     if not messages:
         missing = next((f"{g.node}: {g.reason}" for g in gaps if g.node in operation.nodes), None)
         absent = f"it is not, or no longer, in the logs of {all_of(operation.nodes)}"
@@ -92,9 +96,31 @@ def diagnose(
     message = _PREAMBLE.sub("", message)
     if len(message) > _LONGEST:
         message = f"{message[: _LONGEST // 2]} … {message[-_LONGEST // 2 :]}"
+    if denial := _find_denial(operation, suspects, message):
+        message = f"{message}; {denial[1]}"
     return OperationError(
         operation, message, node, had_arrived=arrived is not None, of_startup=of_startup
     )
+
+
+def _find_denial(
+    operation: FailedOperation, lines: Sequence[LogLine], message: str
+) -> tuple[str, str] | None:
+    """Return the node and the text of a denial to this guest that may explain the message. Guests
+    are often denied things that they do not need, so another known cause rules it out."""
+    is_open = not message or _is_consequence(message) or _REFUSED.search(message)
+    if not is_open or operation.domain is None:
+        return None
+    found = []
+    for line in lines:
+        if line.source is not Source.KERNEL or line.node not in operation.nodes:
+            continue
+        denial, file = describe_denial(line.text), denied_file(line.text)
+        is_named = file is not None and re.search(rf"[/' ]{re.escape(file)}(['\":]|$)", message)
+        if denial and (is_named or operation.resource in line.vms):
+            text = f"{denial} (logged by {line.program} on {line.node} at that time)"
+            found.append((not is_named, line.node, text))
+    return min(found)[1:] if found else None
 
 
 def _find_arrival(operation: FailedOperation, lines: Sequence[LogLine]) -> float | None:

@@ -9,6 +9,7 @@ from operator import attrgetter
 
 from msgspec import Struct
 
+from backends.logs.sources import DENIED
 from backends.model.cluster import Cluster
 from backends.model.logs import Level, LogLine, LogRequest, Source
 from backends.model.replace import replace
@@ -98,14 +99,16 @@ class LogFilter(Struct, frozen=True):
             if not any(word in label for label in labels):  # these need not be in the raw line
                 named = (name for vm, name in domains.items() if word in vm.casefold())
                 choices.append([word, *(name for name in named if word not in name.casefold())])
+        patterns = [any_word(each) for each in choices]
         if self.vm is not None:
             domains = {self.vm: domains.get(self.vm, self.vm)}
-            choices.append([self.vm, domains[self.vm]])
+            # A denial may name only the guest's UUID or one of its files.
+            patterns.append(f"{any_word([self.vm, domains[self.vm]])}|{DENIED}")
         return replace(
             request,
             sources=request.sources if self.source is None else (self.source,),
             domains=tuple(domains.values()),
-            patterns=tuple(map(any_word, choices)),
+            patterns=tuple(patterns),
         )
 
 

@@ -11,6 +11,7 @@ from typing import TypeAlias
 
 import msgspec
 
+from backends.logs.denials import Owners
 from backends.logs.sources import FAILED, LEVELS, STORAGE_TROUBLE, TROUBLE, source_of
 from backends.model.logs import LONGEST_TEXT, Level, LogLine, Source
 
@@ -28,6 +29,8 @@ _BY_QEMU_ITSELF = re.compile(
     r"(?:\S*(?:qemu|kvm|KVM)\S*|libvirt): (?:.*?(warning: )|(info: |terminating on signal ))?"
 )
 _IN_BRACKETS = re.compile(r"\[\d+\]:?$")
+_OF_AUDIT = re.compile(r".*?audit\((\d+\.\d+):\d+\): (.*)")
+_OF_GUEST = re.compile(r'guest ([^/]+)\.log:(?:-uuid |"filename":")([^"]+)')
 _NAME = re.compile(r"[\w.-]+")
 _HAS_FAILED = re.compile(FAILED, re.IGNORECASE)
 _STORAGE_TROUBLE = re.compile(STORAGE_TROUBLE)
@@ -79,6 +82,7 @@ class LineParser:
         self.ahead_s = ahead_s
         self._names = names
         self._odd_names = [name for name in names if not _NAME.fullmatch(name)]
+        self._owners = Owners(names)
         self._near = near
         self._zones: list[tuple[float, int]] = []
         """From when on the node's time zone has which offset."""
@@ -98,6 +102,11 @@ class LineParser:
                 return self._qemu(rest)
             case Source.PACEMAKER | Source.COROSYNC | Source.LIBVIRT:
                 return self._daemon(Source(origin), rest)
+            case "audit" if record := _OF_AUDIT.match(rest):
+                at = float(record[1]) - self.ahead_s
+                return self._line(at, Source.KERNEL, Level.WARNING, origin, record[2])
+            case "#" if guest := _OF_GUEST.match(rest):
+                self._owners.note(guest[1], guest[2])
             case "#" if zone := _ZONE.fullmatch(rest):
                 self._zones.append((float(zone[2] or 0), _offset_s(zone[1])))
             case "#" if end := re.fullmatch(r"read (\d+)", rest):
@@ -180,7 +189,9 @@ class LineParser:
             level = Level.ERROR
         elif source is Source.KERNEL and _STORAGE_TROUBLE.search(text):
             level = min(level, Level.WARNING)
-        return LogLine(at, self.node, source, level, program, text, self._vms(f"{program} {text}"))
+        owner = self._owners.find(text) if source is Source.KERNEL else ()
+        vms = owner or self._vms(f"{program} {text}")
+        return LogLine(at, self.node, source, level, program, text, vms)
 
     def _vms(self, text: str) -> tuple[str, ...]:
         """The VMs that a text names, also as `web1_start_0` or `web1:`."""

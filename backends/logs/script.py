@@ -1,7 +1,7 @@
 r"""The shell script that prints the logs of one node.
 
-Each line begins with its origin and a colon: `journal`, `syslog`, the `Source` of a file, or `#`
-for a remark, which `coverage` reads. A line of QEMU also names its domain, which ends with a tab.
+Each line begins with its origin and a colon: `journal`, `syslog`, `audit`, the `Source` of a file,
+or `#` for a remark, which `coverage` reads. A line of QEMU also names its domain, up to a tab.
 
 - Neither the journal nor a file is taken for complete, so both are read. The files of syslog stand
   in for the time before the journal begins.
@@ -148,6 +148,19 @@ read_qemu() {  # FROM TO
   done | matching "$patterns" | sort -s -t "$tab" -k 2.1,2.10 -k 2.12,2.23 | newest
 }
 
+name_guests() (  # their UUIDs and files, by which a denial names them
+  cd /var/log/libvirt/qemu 2>/dev/null || exit
+  grep -s -a -H -o -E -e '-uuid [0-9a-f-]{36}' -e '"filename":"/[^"]+' -- *.log | sort -u |
+    sed 's/^/#:guest /'
+)
+
+read_audit() {  # while auditd runs, denials are not in the kernel's log
+  by_age /var/log/audit/audit.log* | while read -r changed each; do
+    [ "$changed" -lt "$since" ] || through audit "$each" grep -a -E -e "$denied"
+  done | cleaned | matching "$patterns" | awk -F '[(:]' -v from="$since" -v to="$end" '
+    $2 + 0 >= from && $2 + 0 <= to + 1 { print "audit:" $0 }' | newest
+}
+
 follow_qemu() {
   cd /var/log/libvirt/qemu 2>/dev/null || return
   if [ "$domains" = '*' ]; then set -- ./*.log
@@ -213,6 +226,10 @@ read_past() {
   local_from=$(clock "$((since - slack))") local_to=$(clock "${until:+$((until + slack))}")
   utc_from=$(clock "$since" -u) utc_to=$(clock "$until" -u)
 
+  if wanted kernel; then
+    [ -z "$domains" ] || name_guests
+    [ "$level" -lt 4 ] || read_audit
+  fi
   journal_begins=$(journal --system | head -n 1 |
     setting 's/.*"__REALTIME_TIMESTAMP" ?: ?"([0-9]+)[0-9]{6}".*/\1/p')
   if [ -n "$journal_begins" ]; then
@@ -276,6 +293,7 @@ def command(request: LogRequest) -> tuple[str, ...]:
         "programs": "|".join(sources.PROGRAMS.get(each, each) for each in request.sources),
         "patterns": "".join(f"{pattern}\n" for pattern in request.patterns),
         "domains": _domains(request),
+        "denied": sources.DENIED,
         "failed": sources.FAILED,
         "trouble": sources.TROUBLE.lower(),
         "storage_trouble": sources.STORAGE_TROUBLE,

@@ -45,7 +45,11 @@ FAILED = (
 FAILED_MARKS = ("Result of", " [ ")
 """Each such line contains one of these."""
 
-STORAGE_TROUBLE = "conn error|recovery timed out|I/O error|not responding|oom-kill|Link is Down"
+DENIED = "apparmor=[^ ]*DENIED|avc: +denied"
+"""A denial by AppArmor or SELinux."""
+STORAGE_TROUBLE = (
+    f"conn error|recovery timed out|I/O error|not responding|oom-kill|Link is Down|{DENIED}"
+)
 """The kernel logs some of these as mere information."""
 TROUBLE = f"error|fail|cannot|unable|denied|timed out|split-brain|out of memory|{STORAGE_TROUBLE}"
 """What makes a line an error in a syslog file, which records no priority."""

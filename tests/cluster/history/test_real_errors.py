@@ -28,7 +28,7 @@ def why_after_failure(lab, home):
     environment = os.environ | {"XDG_STATE_HOME": str(home), "XDG_CONFIG_HOME": str(home)}
     text = subprocess.check_output(words, text=True, env=environment, timeout=PATIENCE_S)
     sys.stdout.write(text)
-    assert "; see `vmferry doctor --vm web2`" in text, "the remedy, as a step or as a fix"
+    assert "\nfix: " in text or "  → " in text, "the remedy, as a step or as a fix"
     problems, _, past = text.rpartition("\n\n")
     return "\n".join((*problems.splitlines(), *past.splitlines()[:3]))
 
