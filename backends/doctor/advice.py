@@ -213,6 +213,11 @@ def failures(report: Report, action: Action) -> tuple[Finding, ...]:
     return tuple(_affecting(report.harmful, action))
 
 
+def list_doubtful_targets(report: Report) -> frozenset[str | None]:
+    """Return the nodes that have failed to take a guest, and are best avoided."""
+    return frozenset(each.node for each in report.findings if each.code is Code.FAILED_ARRIVAL)
+
+
 def remarks(verdict: Verdict, report: Report) -> tuple[str, ...]:
     """The other problems that a report has for a verdict's migrations, and what is not known."""
     told: dict[str, None] = {}
@@ -222,11 +227,12 @@ def remarks(verdict: Verdict, report: Report) -> tuple[str, ...]:
         for finding in _affecting(report, action):
             if finding in bad or not _is_news(finding):
                 continue
+            is_specific = finding.vm is not None or finding.code is Code.FAILED_ARRIVAL
             if finding.code is Code.RUNNING_JOB and report.awaits_jobs:
                 told[f"the move of {finding.vm} has to wait, because {finding.seen}"] = None
             elif finding.state is State.UNKNOWN and finding.doubt is Doubt.CANNOT_JUDGE:
                 unknown[f"{_subject(finding)} ({finding.seen})"] = None
-            elif finding.state is State.WRONG or (finding.state is State.WARNING and finding.vm):
+            elif finding.state is State.WRONG or (finding.state is State.WARNING and is_specific):
                 told[f"{in_words(finding)}; {finding.why}"] = None
     more = len(unknown) - _MOST_UNKNOWN
     listed = [*list(unknown)[:_MOST_UNKNOWN], *([f"{more} more"] if more > 0 else [])]

@@ -14,6 +14,7 @@ from backends.doctor.resources import CibResources, Resource
 from backends.domain.model import Domain
 from backends.model.cluster import LOST, VM, Cluster, Node, NodeKind, VMState
 from backends.model.distribution import Distribution, parse_os_release
+from backends.model.failures import OperationError
 from backends.model.findings import NO_ANSWER, Facts, Family, ProbeResult
 from backends.model.plan import Prediction
 from backends.model.replace import replace
@@ -45,6 +46,8 @@ class CheckContext:
     """Whether the VMs of one node are back before those of the next one go to these targets."""
     sampled: Cluster | None = None
     """The cluster state at the end of the examination, when libvirt has answered too."""
+    errors: tuple[OperationError, ...] = ()
+    """The failed operations of all VMs, also of those that are not examined."""
     new_vm: str | None = None
     """A VM whose resource has not been created yet."""
     expected_guests: Mapping[str, Domain] = field(default_factory=dict)

@@ -37,8 +37,10 @@ from backends.doctor.resources import parse_configuration
 from backends.doctor.uris import LOCAL_QEMU, hypervisor_of
 from backends.doctor.wording import word_fixes
 from backends.domain.model import Disk, Domain
+from backends.logs.failures import explain_failures
 from backends.model.cluster import VM, NodeKind
 from backends.model.errors import BadAnswer, VmferryError
+from backends.model.failures import OperationError
 from backends.model.findings import (
     NO_ANSWER,
     Code,
@@ -88,11 +90,13 @@ async def _examine(backend: Backend, *, is_thorough: bool) -> Report:
     predictions: dict[str, Mapping[str, Prediction]] = {}
     predicting = asyncio.create_task(_predict(backend, context, predictions))
     sampling = asyncio.create_task(backend.settled())
+    explaining = asyncio.create_task(_find_errors(backend))
     try:
         context = await probe_nodes(backend, context, (_COMMON, *CHECKS), effort)
         context = await _with_relayed_answers(backend, context, is_thorough=is_thorough)
         missing = await _missing(predicting, backend.limit_s(PREDICTIONS_S))
         await sampling
+        context = replace(context, errors=await explaining)
         context = replace(
             context, predictions=predictions, not_predicted=missing, sampled=backend.cluster
         )
@@ -102,6 +106,12 @@ async def _examine(backend: Backend, *, is_thorough: bool) -> Report:
     finally:
         predicting.cancel()
         sampling.cancel()
+        explaining.cancel()
+
+
+async def _find_errors(backend: Backend) -> tuple[OperationError, ...]:
+    cluster = backend.cluster
+    return await explain_failures(backend, (f for f in cluster.failures if cluster.vm(f.resource)))
 
 
 async def _with_relayed_answers(
@@ -125,10 +135,12 @@ async def examine_moves(backend: Backend, targets: Mapping[str, str]) -> Report:
     vms = tuple(vm for vm in backend.cluster.vms if vm.id in targets)
     context = CheckContext(replace(backend.cluster, vms=vms), configuration, targets_asked=targets)
     checks = [check for check in CHECKS if check is not dependencies.CHECK]
-    context, _ = await asyncio.gather(
-        probe_nodes(backend, context, (_COMMON, *checks), CpuMeter()), backend.settled()
+    context, errors, _ = await asyncio.gather(
+        probe_nodes(backend, context, (_COMMON, *checks), CpuMeter()),
+        _find_errors(backend),
+        backend.settled(),
     )
-    context = replace(context, sampled=backend.cluster)
+    context = replace(context, sampled=backend.cluster, errors=errors)
     report = await run_in_thread(judge, context, checks)
     remember(backend, context)
     return report

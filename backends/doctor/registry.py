@@ -32,6 +32,7 @@ from backends.doctor.checks.resource import (
     constraints,
     dependencies,
     domain_file,
+    failures,
     fencing,
     monitor,
     on_fail,
@@ -44,6 +45,7 @@ from backends.doctor.checks.storage import fstab, locking, selinux, servers, sui
 CHECKS = (
     whereabouts.CHECK,
     pauses.CHECK,
+    failures.CHECK,
     listener.CHECK,
     daemons.CHECK,
     certificates.CHECK,

@@ -85,6 +85,8 @@ class Code(StrEnum):
     STOP_TIMEOUT = "timeout-of-stop"
     LEASE_TIMEOUT = "timeout-of-start"
     TRANSPORT = "migration_transport"
+    FAILED_ARRIVAL = "failed-arrival"
+    """A guest has failed to start or arrive on a node, and none has succeeded there since."""
     LEFTOVERS = "leftovers"
     CONFINED = "confined"
     CONFIG_MISSING = "config-missing"

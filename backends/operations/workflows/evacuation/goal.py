@@ -11,7 +11,7 @@ from backends.analysis.moves.footprint import on_arrival
 from backends.analysis.moves.placement import Demand, Placement, place
 from backends.analysis.moves.ties import group_vms
 from backends.analysis.moves.verdict import refusal
-from backends.doctor.advice import adjust_verdict, failures, why_data_is_lost
+from backends.doctor.advice import adjust_verdict, failures, list_doubtful_targets, why_data_is_lost
 from backends.model.cluster import Cluster
 from backends.model.findings import Report
 from backends.model.overview import PlanEdits
@@ -53,6 +53,7 @@ class EmptyNode(Goal):
         self._node = node
         self._standby = standby
         self._report = report
+        self._doubtful = list_doubtful_targets(report)
         self._edits = edits
         self._verdicts: dict[str, dict[str, Verdict]] = {}
         self._demands: list[Demand] = []
@@ -71,7 +72,8 @@ class EmptyNode(Goal):
             if target := planned.get(vm.id):
                 first[vm.id] = target
         preferred = await self._keep_live(first)
-        asked = [vm for vm in first if vm not in preferred or self._edits.targets]
+        settled = {vm for vm, node in preferred.items() if node not in self._doubtful}
+        asked = [vm for vm in first if vm not in settled or self._edits.targets]
         self._verdicts = await self._preview(asked)
         self._demands = [*self._list_demands([*first], preferred)]
         if (await self._place_demands(self._demands)).misfits:
@@ -83,7 +85,10 @@ class EmptyNode(Goal):
         """Choose an allowed target for each VM that can migrate live, and note in `misfits` the VMs
         that exceed their target's free memory."""
         demands = [_restrict_nodes(each, is_allowed) for each in self._demands]
-        placement = await self._place_demands(demands)
+        wary = [_avoid_nodes(each, self._doubtful) for each in demands]
+        placement = await self._place_demands(wary)
+        if placement.misfits and wary != demands:
+            placement = await self._place_demands(demands)
         # Ordinary memory can be overcommitted, but huge pages cannot.
         on_pages = self._report.huge_pages.needs
         misfits = {vm: node for vm, node in placement.misfits.items() if vm not in on_pages}
@@ -283,6 +288,12 @@ def _restrict_nodes(demand: Demand, is_allowed: IsAllowed) -> Demand:
     """Return the placement request with only the target nodes that are allowed for all its VMs."""
     nodes = (node for node in demand.nodes if all(is_allowed(vm.id, node) for vm in demand.vms))
     return replace(demand, nodes=tuple(nodes))
+
+
+def _avoid_nodes(demand: Demand, avoided: frozenset[str | None]) -> Demand:
+    """Return the placement request without these nodes, unless it has no others."""
+    others = tuple(node for node in demand.nodes if node not in avoided)
+    return replace(demand, nodes=others or demand.nodes)
 
 
 def _describe_refusal(node: str, verdict: Verdict | None) -> str:
