@@ -13,7 +13,7 @@ from math import inf
 
 from backends.history.inputs.guest_ends import Ends, GuestEnd, end_of
 from backends.history.inputs.logged_times import Logged, LoggedTime
-from backends.history.inputs.partitions import WENT_ON_ALONE
+from backends.history.inputs.partitions import GONE, WENT_ON_ALONE
 from backends.history.inputs.transition import TransitionInput
 from backends.history.timeline.grouping import FENCED, LOST
 from backends.history.timeline.vm_events import DID_NOT_RUN, POWER_CUT, active_on
@@ -22,7 +22,9 @@ from backends.model.replace import replace
 from backends.model.text import span_text
 from backends.model.timeline import Entry, Outage, OutageKind, Severity
 
-_LOSES = frozenset({"node-lost", "node-left", "node-fenced"})
+_LEFT = "node-left"
+_LOSES = frozenset({LOST, _LEFT, FENCED})
+"""A node that has left may have been fenced without a record, or may still run its guests."""
 _MOVES = frozenset({"migrated", "migration-open"})
 _UP = frozenset({"start", "migrate_from", "monitor"})
 _SLACK_S = 1.5
@@ -110,6 +112,8 @@ class _Down:
     numbers: list[int]
     restarts: int | None = None
     """The index of the start that was a restart on the same node."""
+    signs: frozenset[str] = frozenset()
+    """The kinds of events in which its node has gone."""
 
 
 @dataclass(slots=True)
@@ -125,24 +129,57 @@ class _Guest:
         down: _Down | None = None
         place = next(iter(active_on(self.inputs[0], self.vm)), None) if self.inputs else None
         for number, entry in events:
+            seen = self._find_running(down) if down is not None else None
+            if down is not None and seen is not None and seen[0] <= entry.at:
+                yield from self._end_unstarted(down, *seen)
+                place, down = seen[1], None
             is_loss_of_node = entry.vm is None
             if is_loss_of_node:
                 if entry.node == place and down is None:
                     down = self._begin_outage(OutageKind.LOST, place, entry.at)
+                if down is not None and entry.node == down.outage.node:
+                    down.signs |= {entry.kind}
             elif entry.kind in _MOVES:
                 place = entry.target
             elif entry.kind == "started":
                 down = down or self._infer_reboot(number, entry, place)
                 if down is not None:
                     down.numbers.append(number)
-                    yield self._end_outage(down, entry)
+                    yield self._end_outage(down, entry.at + (entry.took_s or 0.0))
                 place, down = entry.target, None
             elif _shows_guest_down(entry):
+                if down and not down.numbers and down.signs == {_LEFT} and _was_found_dead(entry):
+                    down = None  # Nothing says that it ended with its node.
                 down = down or self._begin_from_event(entry, place)
                 if down is not None:
                     down.numbers.append(number)
-        if down is not None:
+        if down is not None and (seen := self._find_running(down)):
+            yield from self._end_unstarted(down, *seen)
+        elif down is not None:
             yield down  # It has not come back.
+
+    def _find_running(self, down: _Down) -> tuple[float, str] | None:
+        """Return when and where the guest was first known to run after an outage began; `None` if
+        it was started, which is an event of its own."""
+        began = down.outage.began
+        for each in self.inputs[bisect_right(self.inputs, began, key=lambda each: each.at) :]:
+            for node in active_on(each, self.vm):
+                if each.nodes.get(node) in GONE:
+                    continue
+                own = (op for op in each.cib.history[self.vm] if op.node == node and op.rc == 0)
+                ups = [(op.at, op.task) for op in own if op.at and op.task in _UP]
+                if any(task == "start" and at >= int(began) for at, task in ups):
+                    return None
+                if later := [at for at, _ in ups if at > began]:
+                    return min(later), node
+                if _may_have_run_on(down, node):
+                    return each.at, node  # The node is back with its old history.
+        return None
+
+    def _end_unstarted(self, down: _Down, at: float, node: str) -> Iterator[_Down]:
+        """End the outage of a guest that runs without a recorded start, unless there was none."""
+        if not _may_have_run_on(down, node):
+            yield self._end_outage(down, at)
 
     def _begin_from_event(self, entry: Entry, place: str | None) -> _Down | None:
         """Begin the outage of which this event is the first sign; `None` if it begins none."""
@@ -227,12 +264,11 @@ class _Guest:
         wanted = vm is not None and (vm.target_role or "").casefold() == _STOPPED
         return _Down(Outage(self.vm, node, kind, at, wanted=wanted), [])
 
-    def _end_outage(self, down: _Down, start: Entry) -> _Down:
-        """End an outage with a start. A stop that nobody wanted then counts as a reboot."""
+    def _end_outage(self, down: _Down, ended: float) -> _Down:
+        """End an outage. A stop that nobody wanted then counts as a reboot."""
         kind = down.outage.kind
         if kind is OutageKind.STOPPED and not down.outage.wanted:
             kind = OutageKind.REBOOTED
-        ended = start.at + (start.took_s or 0.0)
         return replace(down, outage=replace(down.outage, kind=kind, ended=ended))
 
     def _locate_vm(self, then: TransitionInput, known: str | None) -> str | None:
@@ -245,6 +281,12 @@ class _Guest:
         """Return the last input up to a moment."""
         number = bisect_right(self.inputs, at, key=lambda each: each.at)
         return self.inputs[number - 1] if number else None
+
+
+def _may_have_run_on(down: _Down, node: str) -> bool:
+    """Return whether the guest only seemed to be down, because this node was away, unfenced."""
+    is_its_loss = down.outage.kind is OutageKind.LOST and down.outage.node == node
+    return is_its_loss and FENCED not in down.signs and not down.numbers
 
 
 def _shows_guest_down(entry: Entry) -> bool:

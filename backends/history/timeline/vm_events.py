@@ -16,11 +16,14 @@ from backends.model.failures import FailedOperation, cite
 from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
 from backends.pacemaker.cib.parser import VMResource
+from backends.pacemaker.xml import truth
 
 TIMED_OUT = 2
 """`PCMK_EXEC_TIMEOUT`"""
 NOT_RUNNING = 7
 """`OCF_NOT_RUNNING`"""
+_MISSED = ("monitor", 0, NOT_RUNNING)
+"""The task, interval and result of a probe that has found nothing."""
 _PROMOTED = 8
 """`OCF_RUNNING_PROMOTED`"""
 _DEGRADED = {190: 0, 191: _PROMOTED}
@@ -82,7 +85,46 @@ def vm_events(inputs: Sequence[TransitionInput]) -> tuple[VMEvent, ...]:
         if operation.at is not None and resource in vms:
             done.setdefault(resource, []).append((operation, number))
     found = [event for vm, each in done.items() for event in _of_vm(vms[vm], each)]
+    found += (event for vm in vms for event in _find_unwatched_ends(vm, inputs))
     return tuple(sorted(found, key=lambda event: event.entry.at))
+
+
+def _find_unwatched_ends(vm: str, inputs: Sequence[TransitionInput]) -> Iterator[VMEvent]:
+    """Yield the probes that missed a guest which Pacemaker had left running, unmanaged. To
+    Pacemaker they are no failures, since it has forgotten the guest."""
+    last_seen: TransitionInput | None = None
+    place, end = "", None
+    for number, each in enumerate(inputs):
+        history = [op for op in each.cib.history.get(vm, ()) if not op.pending]
+        if active := active_on(each, vm):
+            if end is not None and any(op.task == "start" for op in history):
+                yield end  # Without a start, the guest had only been moved by hand.
+            last_seen, place, end = each, active[-1], None
+        if each.nodes.get(place) is NodeState.UNCLEAN:
+            last_seen = None  # It may have gone down with its node.
+        there = [op for op in history if op.node == place]
+        if last_seen is None or active or not there:
+            continue
+        is_probed = all((op.task, op.interval_ms, op.rc) == _MISSED for op in there)
+        if is_probed and _is_unmanaged(last_seen, vm, place):
+            text = f"a probe found that {vm} was no longer running on {place}"
+            at = max(there[0].at or each.at, last_seen.at)
+            entry = Entry(at, "monitor-failed", Severity.BAD, text, vm, place, reason=DID_NOT_RUN)
+            end = VMEvent(entry, number, vm)
+        last_seen = None
+    if end is not None:
+        yield end
+
+
+def _is_unmanaged(each: TransitionInput, vm: str, node: str) -> bool:
+    if each.maintenance or each.nodes.get(node) is NodeState.MAINTENANCE:
+        return True
+    if each.nodes.get(node) is NodeState.OFFLINE:
+        return True  # Pacemaker stops what it manages before it leaves, and fencing erases it.
+    return any(
+        own.id == vm and (own.maintenance or truth(own.own_managed) is False)
+        for own in each.cib.vms
+    )
 
 
 def other_failures(inputs: Sequence[TransitionInput]) -> Iterator[VMEvent]:
@@ -298,17 +340,23 @@ def vms_down(inputs: Sequence[TransitionInput]) -> Iterator[Entry]:
 
 
 def _lost(vm: str, inputs: Sequence[TransitionInput]) -> tuple[float, str] | None:
-    """When a VM went down, and with which node; `None` if it runs or was stopped properly."""
+    """When a VM went down, and with which node; `None` if it runs, was stopped properly, or was
+    left running when Pacemaker stopped on its node."""
     place: str | None = None
     lost: tuple[float, str] | None = None
+    may_run_on = False
     for each in inputs:
         active = active_on(each, vm)
         standing = [node for node in active if each.nodes.get(node) not in GONE]
         if standing:
             place, lost = standing[-1], None
+            may_run_on = place in each.node_states.leaving and _is_unmanaged(each, vm, place)
         elif lost is None:
             place = active[-1] if active else place
-            if place is not None and each.nodes.get(place) in GONE:
+            state = each.nodes.get(place or "")
+            if state is NodeState.OFFLINE and place not in each.node_states.unfenced:
+                may_run_on = may_run_on or bool(active)  # Fencing would have erased its history.
+            if place is not None and state in GONE and not may_run_on:
                 lost = each.at, place
             elif not active:
                 place = None
