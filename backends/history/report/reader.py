@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import bz2
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from functools import cache
 from itertools import groupby
@@ -28,7 +28,7 @@ from backends.history.report.origins import check_one_cluster
 from backends.model.errors import BadAnswer, BadConfiguration
 from backends.model.replace import replace
 from backends.model.text import bytes_text
-from backends.pacemaker.xml import LIMIT_BYTES
+from backends.pacemaker.xml import LIMIT_BYTES, parse
 
 MOST_KEPT_BYTES = 1 << 30
 _MOST_DAMAGE = 20
@@ -72,6 +72,8 @@ class _Reader:
         self.node_folders: dict[str, str] = {}
         self.last_inputs: dict[str, File] = {}
         """By the folders of the nodes."""
+        self.supportconfigs: list[str] = []
+        self.log_ends: list[File] = []
 
     def _wanted(self, name: str) -> int:
         if find_log(name):
@@ -90,8 +92,20 @@ class _Reader:
         self._check_one_cluster()
         inputs = _date_inputs(self.inputs, self.damage)
         cib, ended_at = self._find_end(inputs)
-        tops = {key.partition("/sos_commands/")[0]: n for key, n in self.node_folders.items()}
-        logs = self.logs.by_node(tops | self.node_folders)
+        nodes = parse(cib, "the report").iterfind("configuration/nodes/node")
+        members = {each.get("uname", "") for each in nodes}
+        named = {key: _name_node(host, members) for key, host in self.node_folders.items()}
+        if named != self.node_folders:
+            own = {replace(f, node=_name_node(f.node, members)): d for f, d in self.inputs.items()}
+            inputs = _date_inputs(own, [])
+        if inputs:
+            # A supportconfig has them from an earlier report. Its own logs would hide the gap.
+            named = {key: node for key, node in named.items() if key not in self.supportconfigs}
+        else:
+            for file in self.log_ends:
+                self.logs.add(file, is_rotated=False)
+        tops = {key.partition("/sos_commands/")[0]: node for key, node in named.items()}
+        logs = self.logs.by_node(tops | named)
         damage = [*manifest.missing, *dict.fromkeys(self.damage)]
         if len(damage) > _MOST_DAMAGE:
             damage[_MOST_DAMAGE:] = [f"{len(damage) - _MOST_DAMAGE} more items cannot be read"]
@@ -136,6 +150,7 @@ class _Reader:
         folder = file.name.removesuffix(_HA)
         if host := _HOST_OF_HA.search(file.name):
             self.node_folders[folder] = host[1]
+            self.supportconfigs.append(folder)
         if not file.is_whole:
             self.damage.append(f"{label(file.name)} is too long, so parts of it were skipped")
         _, *parts = _SECTION.split(file.data, _MOST_SECTIONS)
@@ -144,7 +159,7 @@ class _Reader:
             if name.endswith(("cibadmin -Q", "/cib.xml")) and b"<cib " in text:
                 self._take_cib(File(file.name, file.at, text))
             elif name.startswith("/var/log/") and file.name and find_log(name):
-                self.logs.add(File(folder + name, file.at, text), is_rotated=False)
+                self.log_ends.append(File(folder + name, file.at, text))
 
     def _check_one_cluster(self) -> None:
         """A folder that has no CIB is judged by its last input."""
@@ -193,6 +208,13 @@ class _Reader:
         if self.path.is_dir() and not min(dates) - NEAR_S < last <= cib.at:
             return last + 1
         return max([_true_date(cib.at, cibs.numbers(cib.data)), *(file.at for file in inputs)])
+
+
+def _name_node(host: str, members: Collection[str]) -> str:
+    """Return Pacemaker's name for a host. Either name may lack the domain."""
+    short = host.partition(".")[0].casefold()
+    alike = [name for name in members if name.partition(".")[0].casefold() == short]
+    return alike[0] if len(alike) == 1 else host
 
 
 def _peek(compressed: bytes) -> dict[bytes, int]:

@@ -19,6 +19,7 @@ from backends.model.findings import Finding, Report
 from backends.model.plan import ActionKind, Verdict
 from backends.model.record import describe_settings
 from backends.model.replace import replace
+from backends.model.text import all_of
 from backends.operations.checks.feasibility import Judgement, find_moves, judge_actions
 from backends.operations.checks.libvirt_down import (
     why_probe_fences,
@@ -37,6 +38,8 @@ from backends.operations.planning.proposal import (
 )
 from backends.operations.planning.restarts import add_restarts
 from backends.operations.states import require_vm
+from backends.pacemaker.cib.agent_attributes import read_delay_s
+from backends.pacemaker.cib.shared import read_shared
 
 
 async def complete(draft: Proposal[P]) -> Proposal[P]:
@@ -61,7 +64,7 @@ async def complete(draft: Proposal[P]) -> Proposal[P]:
     proposal = await _refuse_fencing(proposal)
     if proposal.refusal is not None:
         return add_refused_rows(proposal)
-    proposal = add_risks(cluster, proposal)
+    proposal = await _doubt_attributes(add_risks(cluster, proposal))
     proposal = await add_losses(proposal)
     if proposal.refusal is not None:
         return add_refused_rows(proposal)
@@ -153,6 +156,22 @@ async def _check_logins(draft: Proposal[P]) -> Proposal[P]:
         for node in denials
     )
     return draft.with_warnings(*warnings)
+
+
+async def _doubt_attributes(draft: Proposal[P]) -> Proposal[P]:
+    """Warn if a plan on a report starts or stops an agent whose node attributes place others."""
+    backend = draft.context.backend
+    if backend.cluster.report is None:
+        return draft
+    cib = read_shared(await backend.configuration()).root
+    changed = sorted({action.primitive for action in draft.work.actions})
+    agents = [name for name in changed if read_delay_s(cib, [name]) is not None]
+    if not agents:
+        return draft
+    return draft.with_warnings(
+        f"other VMs may move or stop too, because a plan on a report does not follow the node "
+        f"attributes of {all_of(agents)}"
+    )
 
 
 async def _refuse_fencing(draft: Proposal[P]) -> Proposal[P]:

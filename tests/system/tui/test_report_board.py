@@ -14,9 +14,9 @@ REPORT = str(TESTS / "samples/reports/migration-crmsh.tar.xz")
 CAUSE = "Connection refused"
 
 
-def run(home, *words):
+def run(home, *words, report=REPORT):
     environment = {"HOME": str(home), "PATH": os.environ["PATH"], "COLUMNS": "300"}
-    argv = [PROGRAM, *words, REPORT]
+    argv = [PROGRAM, *words, report]
     return subprocess.run(argv, env=environment, capture_output=True, text=True, check=False).stdout
 
 
@@ -51,3 +51,13 @@ def test_no_page_has_empty_gauges_or_repeats_what_is_unknown(tmp_path):
             assert "–" not in text and "╌" not in text, text
             assert "could not be queried" not in text
         assert text.count("unknown") == 1
+
+
+def test_a_plan_says_that_it_does_not_follow_node_attributes(tmp_path):
+    ping = '<clone id="pings"><primitive id="ping" class="ocf" provider="pacemaker" type="ping"/>'
+    text = (TESTS / "samples/cib-before.xml").read_text()
+    (tmp_path / "in").write_text(text.replace("<resources>", f"<resources>{ping}</clone>"))
+    file = tmp_path / "cib.xml"
+    subprocess.run(["crm_simulate", "-QSx", tmp_path / "in", "-O", file], check=True)
+    said = run(tmp_path, "stop", "pings", "--dry-run", "--host", report=file)
+    assert "does not follow the node attributes of ping" in said

@@ -307,3 +307,17 @@ def test_names_and_links_in_an_inner_archive_reach_nothing_outside_it(tmp_path):
 def test_a_form_that_is_refused_names_the_command_that_saves_a_cib(tmp_path, data):
     with pytest.raises(BadConfiguration, match=r"`cibadmin --query > cib\.xml`"):
         read_report(save(tmp_path / "file", data))
+
+
+@pytest.mark.parametrize("host", ["bravo.example.com", "BRAVO"])
+def test_a_hosts_files_belong_to_the_node_with_its_short_name(tmp_path, host):
+    assert read(tmp_path, sos(host, {LOG: b"line"})).logs == {"bravo": {LOG: b"line"}}
+
+
+def test_the_logs_of_a_supportconfig_do_not_prolong_an_earlier_report(tmp_path):
+    sections = {b"/usr/sbin/cibadmin -Q": LIVE, f"/{LOG} - Last 500 Lines".encode(): b"today"}
+    text = b"".join(b"#==[ Entry ]====#\n# %s\n%s\n\n" % each for each in sections.items())
+    earlier = bz2.compress(saved_cib(changed=THEN))
+    own = {"ha.txt": text, "messages.txt": b"today", "report/alpha/pengine/pe-input-1.bz2": earlier}
+    report = read(tmp_path, {f"scc_alpha_260921_1413/{name}": data for name, data in own.items()})
+    assert report.inputs and report.logs == {}
