@@ -142,6 +142,8 @@ def _outcome(past: Explanation, at: float, told: str) -> Iterator[Content]:
     if past.event.vm != past.subject:
         title = "Guests that went down"
         others = past.casualties or tuple(dict.fromkeys((*others, *outages([past.event]))))
+        if past.event.vm is not None:  # The node may only have taken that guest over.
+            others = tuple(each for each in others if each.node == past.subject)
     if others:
         yield from heading(title)
         yield from (styled(f"  • {outage_text(each, at)}") for each in others)

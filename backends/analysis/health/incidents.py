@@ -67,7 +67,10 @@ class Incident(Struct, frozen=True):
             return self._of_node(self.node)
         kinds = [event.kind for event in self.events]
         main_kind = next((kind for kind in _KINDS_BY_IMPORTANCE if kind in kinds), kinds[-1])
-        return next(event.text for event in reversed(self.events) if event.kind == main_kind)
+        texts = [event.text for event in self.events if event.kind == main_kind]
+        if main_kind in _REBOOTS and texts[0] != texts[-1]:  # The incident has the first's time.
+            return f"{texts[0]}. Later, {texts[-1]}"
+        return texts[-1]
 
     def _of_node(self, node: str) -> str:
         lost = any(event.kind == "node" and _is_bad(event) for event in self.events)

@@ -12,7 +12,7 @@ from enum import StrEnum
 from msgspec import Struct
 
 from backends.analysis.stops import INTERRUPTING, stops_guest, why_migration_fails
-from backends.model.cluster import VM, Cluster
+from backends.model.cluster import VM, Cluster, VMState
 from backends.model.plan import Action, ActionKind, Verdict, VerdictKind
 
 
@@ -60,7 +60,7 @@ _OF_VERDICT = {
 def from_configuration(vm: VM) -> Mobility:
     """The mobility before the scheduler was asked. Without `allow-migrate`, every move is a stop
     and a start."""
-    if vm.node is None:
+    if vm.node is None and vm.state is not VMState.UNKNOWN:
         return Mobility(MobilityKind.STAYS, f"it is not running ({vm.state.value})")
     return from_allow_migrate(vm)
 

@@ -297,6 +297,8 @@ class _Configurations(Struct, frozen=True):
         for owner, said in phrases.items():
             vm = owner if owner in vms else None
             text = f"the configuration of {owner} was changed: {_join_phrases(said)}"
+            if owner not in changed_for_good and _begins_restart(self.before, self.after, owner):
+                text = f"vmferry kept {owner} from migrating live, which would have harmed it"
             change = self.change(text, part, vm=vm, is_temporary=owner not in changed_for_good)
             yield replace(change, entry=replace(change.entry, is_of_migration=owner in tuned))
 
@@ -319,6 +321,15 @@ def _is_held(recorded: TransitionInput, vm: VMResource) -> bool:
     """Return whether vmferry has put the VM or its group into maintenance mode temporarily."""
     held = {each.resource for each in recorded.cib.records if each.maintenance}
     return vm.id in held or vm.group in held
+
+
+def _begins_restart(before: TransitionInput, after: TransitionInput, vm: str) -> bool:
+    return is_kept_from_migrating(after, vm) and not is_kept_from_migrating(before, vm)
+
+
+def is_kept_from_migrating(recorded: TransitionInput, vm: str) -> bool:
+    """Return whether the VM's `allow-migrate=false` is a temporary setting of vmferry."""
+    return any(each.resource == vm and each.forbids_migration for each in recorded.cib.records)
 
 
 def _constraint(name: str) -> Part:

@@ -111,6 +111,8 @@ def _explains(other: Entry, entry: Entry, left: Collection[str | None]) -> bool:
         return other.node in left
     if other.kind in _NEVER_COPIES and entry.kind.startswith(COPIES):
         return False
+    if other.kind == "configuration" and (other.is_temporary or entry.kind.startswith("migrat")):
+        return False  # vmferry writes its settings together with the constraint of a move.
     return other.kind in _OF_VM or other.severity is Severity.BAD
 
 

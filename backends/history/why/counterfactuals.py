@@ -12,6 +12,7 @@ from msgspec import Struct
 
 from backends.history.inputs.partitions import GONE
 from backends.history.inputs.transition import TransitionInput
+from backends.history.timeline.config import is_kept_from_migrating
 from backends.history.timeline.vm_events import active_on
 from backends.model.cluster import Constraint
 from backends.model.commands import constraint_commands, resource_commands
@@ -83,10 +84,11 @@ def what_ifs(
     if vm is None:
         return
     if case.was_alive:
-        yield from _of_the_living(vm, chain, slowest_s)
+        yield from _of_the_living(vm, case.decisive, chain, slowest_s)
         yield from _with_other_settings(case.decisive)
     left = tuple(each for each in case.decisive.cib.all_constraints if each.vm == case.vm)
-    if left:
+    is_moved = any(each.resource == vm.id and each.prefers for each in case.decisive.cib.records)
+    if left and not (is_moved and case.was_alive):  # The constraint of a move is no leftover.
         names = ", ".join(each.id for each in left)
         yield Counterfactual(
             f"without the leftover {names}",
@@ -97,9 +99,9 @@ def what_ifs(
 
 
 def _of_the_living(
-    vm: VMResource, chain: Sequence[Entry], slowest_s: float | None
+    vm: VMResource, then: TransitionInput, chain: Sequence[Entry], slowest_s: float | None
 ) -> Iterator[Counterfactual]:
-    if not vm.allow_migrate:
+    if not vm.allow_migrate and not is_kept_from_migrating(then, vm.id):
         allowing = resource_commands.set_meta(vm.id, "allow-migrate", "true")
         caveat = f"a failed migration also reboots it, so check with `vmferry fix {vm.id}` first"
         yield Counterfactual("with allow-migrate=true", (allowing,), caveat=caveat)

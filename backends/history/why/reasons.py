@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from msgspec import Struct
 
 from backends.history.inputs.transition import TransitionInput
+from backends.history.timeline.config import is_kept_from_migrating
 from backends.history.timeline.vm_events import active_on, failure_text
 from backends.history.why.counterfactuals import ENDS_GUEST
 from backends.history.why.obstacles import barriers, in_words, stopped_needs
@@ -26,6 +27,8 @@ def reason_of(
 ) -> str | None:
     """The scheduler's own reason, or what the input says. `decision`: all actions that were decided
     on together. `changed`: what changed before, which counts where the input says nothing."""
+    if action.kind is ActionKind.MOVE and is_kept_from_migrating(then, action.resource):
+        return "vmferry had ruled out a live migration, which would have harmed the guest"
     said = action.reason or ""
     blocked = BLOCKED if action.is_blocked else ""
     if said.removeprefix(BLOCKED) not in _SAYS_NOTHING:

@@ -170,10 +170,13 @@ async def _explanations(
 ) -> Sequence[Explanation]:
     """Explain the worst event of each incident, at most `MOST_EXPLANATIONS`."""
     worst = [found for entry in worst_first(entries) if (found := _worst_of(entry)) is not None]
-    return [
-        await explain_in(record, explained, each.vm or each.node or "", near=each.at)
-        for each in worst[:MOST_EXPLANATIONS]
-    ]
+    told: dict[Entry | None, Explanation] = {}
+    for each in worst:
+        why = await explain_in(record, explained, each.vm or each.node or "", near=each.at)
+        told.setdefault(why.event, why)  # One outage can span several incidents.
+        if len(told) == MOST_EXPLANATIONS:
+            break
+    return [*told.values()]
 
 
 def _worst_of(entry: Entry) -> Entry | None:
