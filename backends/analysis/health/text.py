@@ -7,7 +7,7 @@ from math import inf
 
 from backends.analysis.health.problems import Health, Problem, ProblemKind, Step
 from backends.model.cluster import Cluster
-from backends.model.text import moment_text, span_text
+from backends.model.text import moment_text
 
 _TOGETHER_S = 30.0
 
@@ -18,12 +18,12 @@ def moment_of(cluster: Cluster, now: float) -> float:
 
 
 def headline(health: Health, cause: Problem, now: float) -> str:
-    """Such as `fencing of delta FAILED: 6 VMs down for 21 s`."""
+    """Such as `fencing of delta FAILED: 6 VMs down since 02:13:05`."""
     down = health.casualties(cause)
     if not down:
         return cause.text
     if cause.kind is not ProblemKind.DOWN:
-        return f"{cause.text}: {len(down)} VM{'s' * (len(down) > 1)} down{_span(down[0], now)}"
+        return f"{cause.text}: {len(down)} VM{'s' * (len(down) > 1)} down{_since(down[0], now)}"
     return f"{_down_since(down, now)}{cause.reason and f': {cause.reason}'}"
 
 
@@ -39,7 +39,7 @@ def casualty_text(down: Problem, now: float) -> str:
 
 
 def casualties_text(down: Sequence[Problem], now: float) -> str:
-    """Their names; with durations, unless they went down together."""
+    """Their names; with times, unless they went down together."""
     groups: list[list[Problem]] = []
     for each in down:
         if groups and abs((each.since or 0.0) - (groups[-1][0].since or 0.0)) <= _TOGETHER_S:
@@ -48,7 +48,7 @@ def casualties_text(down: Sequence[Problem], now: float) -> str:
             groups.append([each])
     return "; ".join(
         ", ".join(sorted(each.vm or "" for each in group))
-        + (_span(group[0], now) if len(groups) > 1 else "")
+        + (_since(group[0], now) if len(groups) > 1 else "")
         for group in groups
     )
 
@@ -72,10 +72,10 @@ def _down_since(down: Sequence[Problem], now: float) -> str:
     who, verb = (f"{len(down)} VMs", "are") if down[1:] else (first.vm, "is")
     if first.since is None or (last.since or inf) - first.since > _TOGETHER_S:
         return f"{who} {verb} DOWN"
-    return f"{who} DOWN since {moment_text(first.since, now)}{' or earlier' * first.or_earlier}"
+    return f"{who} DOWN{_since(first, now)}"
 
 
-def _span(down: Problem, now: float) -> str:
+def _since(down: Problem, now: float) -> str:
     if down.since is None:
         return ""
-    return f" for {'at least ' * down.or_earlier}{span_text(now - down.since)}"
+    return f" since {moment_text(down.since, now)}{' or earlier' * down.or_earlier}"

@@ -41,8 +41,8 @@ def after(scenario, seconds):
 @pytest.mark.parametrize(
     ("scenario", "cause", "step"),
     [
-        ("fencing-fails", "fencing of delta FAILED: 6 VMs down for 7", "confirm-fencing delta"),
-        ("quorum-loss", "no quorum without charlie and delta: 23 VMs down for 7", "bring back"),
+        ("fencing-fails", "fencing of delta FAILED: 6 VMs down since ", "confirm-fencing delta"),
+        ("quorum-loss", "no quorum without charlie and delta: 23 VMs down since ", "bring back"),
     ],
 )
 def test_the_cause_comes_first_with_every_casualty(vmferry, words, scenario, cause, step):

@@ -67,9 +67,11 @@ def test_all_lead_with_the_same_line_and_offer_each_step_once(scenario, vmferry,
     check = vmferry("check", on=unfold(scenario)).out
     why = vmferry("why", subject, on=unfold(scenario)).out
 
+    # Each of these worlds began at another moment.
+    texts = (lead, status, check, why, " ".join(dialog))
+    lead, status, check, why, text = (re.sub(r"since [\d: -]+\d", "since TIME", t) for t in texts)
     assert status.splitlines()[0] == why.splitlines()[0] == lead
     assert check.partition(": ")[2].startswith(lead)
-    text = " ".join(dialog)
     assert text[2:].startswith(lead)
 
     keys = [line[0] for line in dialog if re.match(r"[c-zA-Z] |a (abort|recover) ", line)]

@@ -11,7 +11,7 @@ from tui.app import VmferryApp
 async def test_a_failed_fencing_leads_to_its_confirmation(journal):
     backend = SimulatedBackend(4, 24, 1, 0, "fencing-fails")
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
-        await operator.until_sees("fencing of delta FAILED: 6 VMs down for", step_s=2)
+        await operator.until_sees("fencing of delta FAILED: 6 VMs down since", step_s=2)
         await operator.until_sees("only then confirm the fencing (F)")
         await operator.press("3")
         await operator.until_sees("proxy-24 DOWN since")
@@ -19,7 +19,7 @@ async def test_a_failed_fencing_leads_to_its_confirmation(journal):
         await operator.until_sees("ONLY CONFIRM THIS IF")
 
 
-async def test_without_quorum_nothing_is_green_and_the_outage_is_counted_up(journal):
+async def test_without_quorum_nothing_is_green_and_the_outage_is_dated(journal):
     backend = SimulatedBackend(4, 24, 1, 0, "quorum-loss")
     backend.world.advance(40)
     now = backend.world.state.now
@@ -27,12 +27,10 @@ async def test_without_quorum_nothing_is_green_and_the_outage_is_counted_up(jour
     async with app.run_test(size=(300, 30)) as pilot:
         operator = Operator(app, pilot, backend)
         operator.step_s = 0.0
-        await operator.until_sees("no quorum without charlie and delta: 23 VMs down for 3")
+        await operator.until_sees("no quorum without charlie and delta: 23 VMs down since")
         await operator.until(lambda: not operator.controller.is_checking, "all is judged")
         assert "✔" not in operator.lines()[0]
         assert len(operator.controller.health_monitor.assessment.health.errors) == 1
-        now += 60
-        await operator.until_sees("23 VMs down for 9")
 
 
 async def test_a_coming_reboot_has_no_green_failover_and_no_abort_that_is_refused(journal):
