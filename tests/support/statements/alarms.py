@@ -93,6 +93,10 @@ def _is_troubled(record: Record, start: float, end: float) -> bool:
 
 
 def _has_passing_setting(record: Record, start: float, end: float) -> bool:
-    """Return whether a setting that really limits failover held then, but not at rest."""
-    facts = record.find(*_SETTINGS, start=start, end=end)
-    return any(fact.began > record.began and fact.ended is not None for fact in facts)
+    """Return whether a setting that really limits failover held then, but not at rest. Of those
+    that are planned, only a standby does: the operation ends the others if a node is lost."""
+    for fact in record.find(*_SETTINGS, start=start, end=end):
+        is_passing = fact.began > record.began and fact.ended is not None
+        if is_passing and (fact.kind is Kind.STANDBY or not fact.planned):
+            return True
+    return False

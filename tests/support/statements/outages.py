@@ -39,9 +39,10 @@ def judge_since(
 def judge_why(
     record: Record, why: Document, *, asked_at: float, tolerance_s: float, noticed_s: float = 0
 ) -> list[str]:
-    """Judge `why VM --json` or `why NODE --json`. Only for a VM may no outage be missing."""
+    """Judge `why VM --json` or `why NODE --json`. Of a VM, no outage may be missing that nobody
+    wanted. `why` does not claim to list the others."""
     told = [each for each in (why["outage"], *why["other_outages"], *why["casualties"]) if each]
-    due = [each for each in record.outages if each.vm == why["subject"]]
+    due = [each for each in record.outages if each.vm == why["subject"] and not each.wanted]
     found = _compare(record, told, due, asked_at, tolerance_s, noticed_s)
     return [f"why {why['subject']}: {each}" for each in found]
 

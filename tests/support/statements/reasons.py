@@ -93,6 +93,8 @@ def _judge_entries(
             node = None  # Either end of a migration may report its failure.
         start = entry["at"] - tolerance_s - noticed_s
         end = entry["at"] + (entry["took_s"] or 0) + tolerance_s
+        if kind == "monitor-failed" and record.find_outages(vm, start, end):
+            continue  # The guest was really not running.
         if not record.allows(*kinds, start=start, end=end, vm=vm, node=node):
             yield f"{entry['text']!r} has not happened"
             continue
