@@ -142,9 +142,11 @@ def _rank_keys(
     if ProblemKind.FENCING_FAILED in problems:
         yield from ("confirm_fencing", "why")
     yield from _suggest_for_selection(view, cluster, chosen)
-    if problems or monitor.unread:
-        yield from ("problem.next", "why")
+    for_trouble = ("problem.next", "why") if problems or monitor.unread else ()
+    if view.TAB in (Tab.BOARD, Tab.LIST):
+        yield from for_trouble
     yield from (each.id or "" for each in view_keys if each.action != "mark")
+    yield from for_trouble
     yield from _USUAL
     yield from (each.id or "" for each in view_keys)  # This adds the key that marks.
     yield from _ALWAYS

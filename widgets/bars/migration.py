@@ -200,7 +200,7 @@ def _describe_data(view: MigrationView) -> Content:
         return _label("left to copy", "0 B" if migration.percent == 100 else UNKNOWN)
     left = bytes_text(migration.unsent_bytes)
     if migration.pass_number > 1:
-        return _label("left to copy", f"{left} in pass {migration.pass_number}")
+        return _label(f"pass {migration.pass_number},", f"{left} left")
     return _label("left to copy", f"{left} of {bytes_text(migration.size_bytes)}")
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Callable, Iterator, Sequence
 
@@ -285,8 +286,8 @@ class StatusLine(Widget):
 
 
 def _shorten(text: str, room: int) -> str:
-    """Leave out the clause after the colon if it does not fit, instead of cutting its words."""
-    return text if len(text) <= room else cut(text.partition(": ")[0], room)
+    """Leave out the reason if it does not fit, instead of cutting its words."""
+    return text if len(text) <= room else cut(re.split(": |,? because ", text)[0], room)
 
 
 def _describe_failover(audit: Audit, now: float) -> str:
