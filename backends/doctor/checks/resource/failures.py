@@ -58,7 +58,8 @@ def _judge_failure(
         operation.task == "migrate_to" and (error.of_startup or fix is not None)
     )
     if not target or not is_of_target or _has_taken_guest(cluster, target, operation.ended):
-        return replace(named, why=f"it may happen again; {advice}")
+        is_migration = operation.task.startswith("migrate_")
+        return replace(named, why=f"it may happen again; {advice}", in_plan=not is_migration)
     now = Now.AT_RISK if operation.task == "start" and vm.node is not None else Now.FINE
     return replace(
         named,
