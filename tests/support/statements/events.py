@@ -26,17 +26,24 @@ def judge_watch(
         if event["event"] == "summary" or event["at"] < record.began:
             continue
         start, end = event["at"] - tolerance_s, event["at"] + tolerance_s
-        if _is_failure(event) and not _has_failed(record, event, start - noticed_s, end):
+        earliest = _find_earliest(record, start - noticed_s, end)
+        if _is_failure(event) and not _has_failed(record, event, earliest, end):
             found.append(f"watch: reports a failure that is none: {_quote(event, record)}")
         if event["severity"] == "good" and not _has_recovered(record, event, start, end):
             found.append(f"watch: reports a recovery that is none: {_quote(event, record)}")
     for event in hooks:
         start, end = event["at"] - tolerance_s - noticed_s, event["at"] + tolerance_s
-        if not _has_failed(record, event, start, end):
+        if not _has_failed(record, event, _find_earliest(record, start, end), end):
             found.append(f"watch: runs a hook though nothing has failed: {_quote(event, record)}")
         elif _is_planned(record, event, start, end):
             found.append(f"watch: runs a hook for what was planned: {_quote(event, record)}")
     return found
+
+
+def _find_earliest(record: Record, start: float, end: float) -> float:
+    """What has happened during a lost connection can only be reported afterwards."""
+    gaps = record.find(Kind.UNREACHABLE, start=start, end=end)
+    return min([start, *(each.began for each in gaps)])
 
 
 def _is_failure(event: Document) -> bool:

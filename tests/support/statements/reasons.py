@@ -12,7 +12,7 @@ _AWAY = (Kind.NODE_DOWN, Kind.PACEMAKER_DOWN, Kind.FENCED)
 _FAILED = (Kind.FAILED, Kind.MIGRATION_FAILED)
 _NODE = r"(?P<node>[\w.-]*\w)"
 _CLAIMS = {
-    rf"^\S+ is running on {_NODE}$": (Kind.RUNS,),
+    rf"^\S+ is running on {_NODE}(,|$)": (Kind.RUNS,),
     rf"^\S+ is migrating from \S+ to {_NODE}": (Kind.MIGRATES,),
     r"in maintenance mode": (Kind.MAINTENANCE,),
     r"\b(unmanaged|not managed)": (Kind.UNMANAGED, Kind.MAINTENANCE),
