@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
+from backends.analysis.constraints import is_under_way
 from backends.analysis.hosts import why_no_libvirt
 from backends.analysis.moves.footprint import grow_to_maximum, occupied_bytes
 from backends.model.audit import Fate, Loss, LossReport, PlannedMoves, VMFate
@@ -11,6 +12,7 @@ from backends.model.cluster import VM, Cluster, Node, NodeState, Phase, VMState
 from backends.model.commands.node_commands import standby
 from backends.model.plan import BLOCKED, Action, ActionKind
 from backends.model.replace import replace
+from backends.pacemaker.xml import truth
 
 _INTERRUPTS = frozenset({ActionKind.MOVE, ActionKind.RESTART, ActionKind.RECOVER})
 
@@ -31,15 +33,28 @@ def judge_loss(
 def _fates(
     cluster: Cluster, loss: Loss, planned: Mapping[str, Action], known: set[Action]
 ) -> Iterator[VMFate]:
+    held = list_held_vms(cluster) if loss.quorum else []
     for vm in [vm for vm in cluster.vms if vm.node in loss.nodes or vm.id in planned]:
         action = planned.get(vm.id)
-        if vm.node is None:
+        if vm.node is None or vm.id in held:
             continue
         if vm.node in loss.nodes:
             if not (_is_to_stop(vm) or (action is None and _has_left(cluster, vm, loss))):
                 yield _of_the_lost(cluster, vm, vm.node, loss, action)
         elif action is not None and action.what not in known:
             yield from _of_the_others(vm, vm.node, action)
+
+
+def list_held_vms(cluster: Cluster) -> list[str]:
+    """List the VMs that only a running operation keeps in maintenance mode. It ends that if their
+    node is lost, so the scheduler's answer for them does not hold."""
+    held = []
+    for record in cluster.records:
+        if record.maintenance is None or truth(record.maintenance.before) or cluster.maintenance:
+            continue
+        if cluster.vm(record.resource) and is_under_way(cluster, record):
+            held.append(record.resource)
+    return held
 
 
 def _is_to_stop(vm: VM) -> bool:

@@ -12,7 +12,13 @@ from backends.analysis.states import is_down
 from backends.audit.failover import find_unbanned_starts, with_findings, with_findings_of
 from backends.audit.memory import with_memory
 from backends.audit.obstacles import needs_explanation, read_configured
-from backends.audit.rules import cluster_after, find_fenced_next, judge_loss, without_fencing
+from backends.audit.rules import (
+    cluster_after,
+    find_fenced_next,
+    judge_loss,
+    list_held_vms,
+    without_fencing,
+)
 from backends.audit.survey import Survey, survey_nodes
 from backends.backend import Backend
 from backends.history.protocol import HasHistory
@@ -109,6 +115,9 @@ async def _judge(
     planned: PlannedMoves | None,
 ) -> tuple[Cluster, Audit]:
     doubts = survey.doubts
+    if held := list_held_vms(cluster):
+        vms = f"{all_of(held)}, which a running operation keeps in maintenance mode"
+        doubts = (*doubts, f"what a failure would do to {vms}")
     outage = "the cluster has no quorum" if cluster.quorum is False else None
     if not losses:
         doubts = (*doubts, "what a failure would do: fewer than two nodes are up")
