@@ -27,6 +27,7 @@ from backends.model.cluster import (
     HypervisorState,
     Node,
     NodeKind,
+    Phase,
 )
 from backends.model.explanation import INFINITY, Place, PlacementReasons
 from backends.model.failures import cite
@@ -69,7 +70,10 @@ def of_vm(cluster: Cluster, vm: VM, scores: Mapping[str, int] | None) -> Placeme
     if guest is Presence.PAUSED:
         rules = (advise_on_pause(vm), UNNOTICED, *rules)
     text = f"{vm.id} {'is running' if guest is Presence.RUNS else state_text(vm)} on {vm.node}"
-    if (migration := cluster.migration(vm.id)) is not None:
+    migration = cluster.migration(vm.id)
+    if migration is not None and migration.phase in (Phase.REQUESTED, Phase.WAITING):
+        text += f", and is waiting to migrate to {migration.target}"
+    elif migration is not None:
         copied = f", {migration.percent:.0f} % copied" if migration.percent is not None else ""
         text = f"{vm.id} is migrating from {migration.source} to {migration.target}{copied}"
     return PlacementReasons(vm.id, text, (*rules, *_here(vm.node, places)), places)
