@@ -65,7 +65,8 @@ ALL_TESTS   := unit simulated simulation contract
 QUICK_TESTS := unit contract simulated/operations/staged simulated/tui/test_move.py \
   simulated/tui/test_drops_in_a_row.py simulated/tui/test_lost_screen.py \
   simulated/tui/test_planned_events.py simulated/cli/test_status.py simulated/cli/test_names.py \
-  simulated/test_commands_and_views.py simulated/test_other_cib.py simulation/test_simulation.py
+  simulated/test_commands_and_views.py simulated/test_other_cib.py simulation/test_simulation.py \
+  simulation/test_statements.py
 
 # These tests hardly wait, and each worker imports them all: one for each core is enough.
 test: JOBS = $(shell nproc)

@@ -21,6 +21,7 @@ from simulation.known import list_known_complaints
 from simulation.operations import OPERATIONS
 from simulation.outages import OUTAGES
 from simulation.search import (
+    STATEMENTS,
     choose_operation,
     list_cases,
     list_draws,
@@ -31,7 +32,7 @@ from simulation.search import (
 from simulation.trial import Case, Result
 from tui.cli.startup import THRESHOLD
 
-_NAMES = [*OPERATIONS, *OUTAGES, *DROPS]
+_NAMES = [*OPERATIONS, *OUTAGES, *DROPS, *STATEMENTS]
 
 
 def main() -> int:

@@ -33,9 +33,10 @@ _ABORT_KEY = Disturbance(
 
 class BoardTrial(Trial):
     disturbances = DISTURBANCES | {"queue-stopped": _STOP_KEY, "move-aborted": _ABORT_KEY}
+    visits = DROPS
 
     def __init__(self, case: Case, home: Path) -> None:
-        self._visit = DROPS[case.operation]
+        self._visit = self.visits[case.operation]
         super().__init__(case, home, self._visit.operation)
         self._steps = [Step(each, self.fill(each.line).split()) for each in self._visit.steps]
         self._planned_on = None

@@ -109,7 +109,9 @@ class Process:
             self._to_loop.put(code)
 
     def _execute(self) -> int:
-        return run_command_line(self.words, lambda _: self._connect(self))
+        return run_command_line(
+            self.words, lambda _: self._connect(self), lambda _: self._connect(self).record
+        )
 
     def wait_for(self, work: Coroutine[Any, Any, Any]) -> Any:
         """In its thread: have the loop run this."""

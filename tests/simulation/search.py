@@ -13,12 +13,24 @@ from simulation.board_trial import BoardTrial
 from simulation.caching import cache_pure_functions
 from simulation.clusters import PLAIN_SEEDS, WITH_DEPENDENT
 from simulation.drops import DROPS
-from simulation.operations import DRAWN
+from simulation.operations import DRAWN, OPERATIONS
 from simulation.outage_trial import OutageTrial
 from simulation.outages import OUTAGES
+from simulation.statement_trial import (
+    OWN_DISTURBANCES,
+    PAUSE,
+    PREFIX,
+    VISITS,
+    BoardStatementTrial,
+    StatementTrial,
+)
 from simulation.trial import Case, Result
 from tui.cli.startup import THRESHOLD
 
+STATEMENTS = [PREFIX + name for name in (*OPERATIONS, *VISITS)]
+"""The operations again, for the runs that judge what vmferry says."""
+_CASES_PER_STATEMENT = 7
+_SEEDS_PER_STATEMENT = 7
 _LATER_BY = 12
 """About as many moments as a recovery has."""
 _SEEDS_PER_OUTAGE = 9
@@ -47,6 +59,9 @@ def prepare_worker() -> None:
 
 def run(case: Case) -> Result:
     """Run the case of an operation, of a power cut, or of a visit to the board."""
+    if case.operation in STATEMENTS:
+        is_visit = case.operation.removeprefix(PREFIX) in VISITS
+        return trial.run(case, BoardStatementTrial if is_visit else StatementTrial)
     if case.operation in DROPS:
         return trial.run(case, BoardTrial)
     return trial.run(case, OutageTrial if case.operation in OUTAGES else None)
@@ -54,19 +69,35 @@ def run(case: Case) -> Result:
 
 @cache
 def _moments(operation: str, seed: int = WITH_DEPENDENT) -> list[tuple[str, int]]:
-    return run(Case(seed, operation)).possible
+    twin = operation.removeprefix(PREFIX)
+    if twin == operation or twin not in (*OPERATIONS, *DROPS):
+        return run(Case(seed, operation)).possible
+    possible = _moments(twin, seed)  # That run is quicker, and has the same moments.
+    moments = sorted({at for name, at in possible if name == "source-dies"})
+    own = [*OWN_DISTURBANCES, *(PAUSE if twin in DROPS else ())]
+    return [*possible, *((name, at) for at in moments for name in own)]
 
 
 def list_cases(operation: str) -> list[Case]:
     """Return all cases of an operation that are not drawn at random."""
     if operation in OUTAGES:
         return singles(operation)
+    if operation in STATEMENTS:
+        return _list_statement_cases(operation)
     cases = []
     for seed in PLAIN_SEEDS:
         cases += singles(operation, seed)
         cases += _list_open_plans(operation, seed)
         cases += _list_failing_rescues(operation, seed)
     return cases
+
+
+def _list_statement_cases(operation: str) -> list[Case]:
+    """Return the undisturbed case, those that have no twin, and a share of the others."""
+    undisturbed, *disturbed = singles(operation)
+    own = [case for case in disturbed if case.strikes[0][0] in (*OWN_DISTURBANCES, *PAUSE)]
+    twins = [case for case in disturbed if case not in own]
+    return [undisturbed, *own, *twins[::_CASES_PER_STATEMENT]]
 
 
 def singles(operation: str, seed: int = WITH_DEPENDENT) -> list[Case]:
@@ -106,13 +137,15 @@ def choose_operation(chance: random.Random, names: Iterable[str]) -> str:
 
 
 def list_draws(seeds: Iterable[int]) -> Iterator[tuple[int, list[str]]]:
-    """Yield each seed with the names that it draws from. Some also draw a power cut or drops."""
+    """Yield each seed with the names that it draws from. Some draw a further run."""
     for seed in seeds:
         yield seed, list(DRAWN)
         if seed % _SEEDS_PER_OUTAGE == 0:
             yield seed, list(OUTAGES)
         if seed % _SEEDS_PER_VISIT == 0:
             yield seed, list(DROPS)
+        if seed % _SEEDS_PER_STATEMENT == 1:
+            yield seed, STATEMENTS
 
 
 def seeded(seed: int, names: Iterable[str] = DRAWN) -> Result:

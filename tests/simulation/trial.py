@@ -104,7 +104,7 @@ class Trial:
         self.case, self.operation = case, operation or OPERATIONS[case.operation]
         self.result, self._due = Result(case._replace(strikes=())), list(case.strikes)
         self.world, self.roles = clusters.build(case.seed, EPOCH, is_outage=self.is_outage)
-        self.operation.setup(self.world, self.roles)
+        self._set_up()
         self.state = self.world.state
         self._epoch = self.state.now
         self.operator, self.colleague = Operator("ann", home / "ann"), Operator("bob", home / "bob")
@@ -150,6 +150,9 @@ class Trial:
 
     # The course of a run
 
+    def _set_up(self) -> None:
+        self.operation.setup(self.world, self.roles)
+
     async def run(self) -> Result:
         loop = asyncio.get_running_loop()
         loop.set_exception_handler(lambda _, seen: self._complain([f"in the loop: {seen}"]))
@@ -168,10 +171,7 @@ class Trial:
     async def _operate(self, limit: asyncio.Timeout) -> None:
         if self.operation.earlier:
             await self.start(self.operator, self.operation.earlier).ended.wait()
-        self._before = self.witness.settings()
-        self.outset = self.witness.copy()
-        self.referee.begin()
-        self.main = self.start(self.operator, self.operation.line)
+        await self._begin()
         await self._all_ended()
         self.result.code = self.main.code
         while True:
@@ -202,6 +202,12 @@ class Trial:
                         await self._take_back(f"{verb} {guest.id}", is_down=not guest.runs_on)
             await self._rest()
             await self._ask_check()
+
+    async def _begin(self) -> None:
+        self._before = self.witness.settings()
+        self.outset = self.witness.copy()
+        self.referee.begin()
+        self.main = self.start(self.operator, self.operation.line)
 
     async def _take_back(self, line: str, *, is_down: bool) -> None:
         """For a guest that is down, the colleague accepts the restart of its dependents."""

@@ -134,7 +134,8 @@ def place(state: State, placement: Placement) -> dict[str, str | None]:
         )
         if not (unconstrained and here in able and not has_to_stop(state, guest)):
             targets[guest.id] = _best(state, guest, here, able, scores, targets, usage)
-    for guest in anchored:
+    names = {guest.id for guest in anchored}
+    for guest in sorted(anchored, key=lambda each: not names.isdisjoint(each.after)):
         here = placement.places[guest.id]
         targets[guest.id] = _best(state, guest, here, able, scores, targets, usage)
     return targets

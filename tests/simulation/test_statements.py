@@ -1,0 +1,35 @@
+"""The quick part of the runs that judge what vmferry says."""
+
+from __future__ import annotations
+
+import pytest
+
+from simulation.search import run
+from simulation.trial import Case
+from support.sizes import sized
+
+QUICK = [
+    "0 said:migrate",
+    "1 said:migrate restart-in-maintenance@1",
+    "1 said:migrate connections-lost@4",
+    "1 said:board-evacuate queue-paused@6",
+]
+FURTHER = [
+    "0 said:migrate-tied",
+    "21 said:migrate-tied hand-brings-other@5",
+    "1 said:refresh",
+    "0 said:restart",
+    "1 said:ban guest-off@1",
+    "0 said:migrate source-dies@4",
+    "1 said:evacuate source-leaves@1",
+    "1 said:fence-test",
+    "1 said:rolling-reboot",
+    "0 said:drop",
+]
+
+
+@pytest.mark.parametrize("line", sized([*QUICK, *FURTHER], quick=QUICK))
+def test_all_that_vmferry_says_is_true(line: str) -> None:
+    result = run(Case.parse(line))
+    assert not result.complaints, "\n".join(result.trace)
+    assert str(result.case) == line
