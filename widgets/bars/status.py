@@ -41,6 +41,7 @@ MIGRATING = VM_MARKS[VMState.MIGRATING]
 _NOT_BEGUN = (Phase.REQUESTED, Phase.WAITING)
 _SHORTEST = 16
 """Cells that the worst problem has in any case."""
+_SHORTEST_REASON = 36
 _MOST_STALE = 3
 _LONGEST_FILTER = 24
 _DATES_EVERY_S = 60.0
@@ -286,8 +287,10 @@ class StatusLine(Widget):
 
 
 def _shorten(text: str, room: int) -> str:
-    """Leave out the reason if it does not fit, instead of cutting its words."""
-    return text if len(text) <= room else cut(re.split(": |,? because ", text)[0], room)
+    """Leave out a reason of which too little would fit."""
+    statement = re.split(": |,? because ", text)[0]
+    keeps_reason = len(text) <= room or room - len(statement) >= _SHORTEST_REASON
+    return cut(text if keeps_reason else statement, room)
 
 
 def _describe_failover(audit: Audit, now: float) -> str:
