@@ -135,5 +135,5 @@ async def test_a_setting_that_is_the_worst_problem_is_named_once(setting, words)
 async def test_the_next_loss_is_not_mistaken_for_a_failover_that_has_failed(third, said) -> None:
     fates = (VMFate("a-database-with-a-long-name", "bravo", Fate.LOST),)
     audit = Audit(tuple(LossReport(Loss((name,)), fates) for name in ("alpha", "bravo")))
-    text = await shown(with_nodes(UP, UP, third), 80, audit)
+    text = await shown(with_nodes(UP, UP, third), 72, audit)
     assert said in text and "…" not in text
