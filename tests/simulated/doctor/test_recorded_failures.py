@@ -52,6 +52,7 @@ async def test_a_later_arrival_ends_the_alarm():
 
 
 async def test_old_failures_and_aborts_are_left_out():
-    assert not (await judge(age_s=8 * 86400)).findings
+    assert not (await judge("migrate_to", age_s=8 * 86400)).findings
+    assert (await judge("start", age_s=8 * 86400)).findings  # It still bans the VM.
     assert not (await judge("migrate_to", "operation aborted: canceled by client")).findings
     assert not (await judge("migrate_to", own_maintenance=HELD, state=VMState.BLOCKED)).findings

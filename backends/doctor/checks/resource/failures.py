@@ -50,8 +50,10 @@ def _judge_failure(
         why = f"{vm.id} is down or has not recovered; `vmferry why {vm.id}` says what to do"
         broken = Impact(now=Now.IMPAIRED)
         return replace(named, state=State.WRONG, why=why, impact=broken, in_state=True)
-    if cluster.taken_at - operation.ended > _RECENT_S or _ABORTED in (error.message or ""):
+    if _ABORTED in (error.message or ""):
         return None
+    if cluster.taken_at - operation.ended > _RECENT_S and operation.task != "start":
+        return None  # Only a failed start keeps the VM from that node until a cleanup.
     target = operation.peer if operation.task == "migrate_to" else operation.node
     # A migration without a known cause may only have been too slow.
     is_of_target = operation.task in ("start", "migrate_from") or (
