@@ -34,7 +34,7 @@ NODE = (
 )
 """What every node has, whatever it stands on: names that all releases know. From Debian 13 on
 libvirt-sanlock holds nothing itself, and brings the plugin in which libvirt's half of it is."""
-OF_A_ROOT = ("procps", "psmisc", "python3")
+OF_A_ROOT = ("procps", "psmisc", "python3", "pcs")
 """What the root of another release needs besides."""
 OF_THE_HOST = (
     "busybox-static",

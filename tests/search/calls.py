@@ -8,7 +8,7 @@ from itertools import pairwise
 
 FAILED, REFUSED, INTERRUPTED = 1, 4, 130
 CONSENT = "--allow-reboot"
-_TAKE_A_VALUE = ("--for", "--name", "--definition", "--until", "--at-once", "--within")
+_TAKE_A_VALUE = ("--for", "--name", "--definition", "--until", "--at-once", "--within", "--pause")
 _NAME_A_NODE = ("evacuate", "unstandby", "failback", "rolling-reboot")
 
 Roles = dict[str, dict[str, str]]

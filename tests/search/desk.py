@@ -13,8 +13,10 @@ from pathlib import Path
 from tempfile import TemporaryFile
 
 from lab import Lab
-from lab.pace import ENDLESS_MIB_PER_S, UNLIMITED_MIB_PER_S
+from lab.pace import ENDLESS_MIB_PER_S, SLOW_MIB_PER_S, UNLIMITED_MIB_PER_S
+from search.board import evacuate_with_pause
 from search.calls import CONSENT, Call, Command
+from search.copies import is_copying, set_speed
 from search.oracle import Observation, read_roles
 from search.spelling import respell
 from search.steps import (
@@ -24,14 +26,18 @@ from search.steps import (
     FAILING,
     FAILING_BACK,
     RACED,
-    is_copying,
-    set_speed,
 )
+from support.terminal import Terminal
 from support.waiting import PATIENCE_S
 
 OPERATOR = "operator"
 RACE_S = 10
-_OPTIONS = {"check": ("--timeout", f"{PATIENCE_S:.0f}"), "doctor": ("--json",)}
+_OPTIONS = {
+    "check": ("--timeout", f"{PATIENCE_S:.0f}"),
+    "report": (),
+    **dict.fromkeys(("doctor", "audit", "why", "since"), ("--json",)),
+}
+"""Those of the commands that change nothing."""
 
 
 @dataclass(frozen=True)
@@ -45,9 +51,55 @@ class Desk:
     def log(self) -> Path:
         return self.lab.base / "vmferry.log"
 
+    @property
+    def argv(self) -> tuple[str, ...]:
+        """The program, and how it logs in."""
+        hosts = self.lab.hosts if self.lab.is_site else self.lab.hosts[:1]
+        return (str(self.program), *(f"--host={host}" for host in hosts), *self.lab.login_options)
+
+    def environment(self, who: str) -> dict[str, str]:
+        return {"PATH": os.environ["PATH"], "HOME": str(self.lab.base / who), "LANG": "C.UTF-8"}
+
     def run(self, command: Command, who: str = OPERATOR) -> Call:
         with self._start(command, who) as (_, finish):
             return finish()
+
+    def run_slowly(
+        self, vm: str, command: Command, before: Observation, meanwhile: Callable[[], None]
+    ) -> Call:
+        """Call `meanwhile` during the copy of a VM, if that begins."""
+        lab = self.lab
+        with (
+            self._slowed(vm, mib_per_s=SLOW_MIB_PER_S) as speed,
+            self._start(command) as (process, finish),
+        ):
+            lab.wait(
+                lambda: process.poll() is not None or is_copying(lab, vm, before),
+                3 * PATIENCE_S,
+                f"the {command.text}",
+            )
+            if process.poll() is None:
+                meanwhile()
+            speed(UNLIMITED_MIB_PER_S)
+            return finish()
+
+    def evacuate_with_pause(self, node: str, before: Observation) -> str:
+        """Return what the board shows in the end."""
+        lab, vms = self.lab, before.guests_on(node)
+
+        def set_speeds(mib_per_s: int) -> None:
+            for vm in vms:
+                set_speed(lab, vm, mib_per_s, (node,))
+
+        def is_any_copying() -> bool:
+            return any(is_copying(lab, vm, before) for vm in vms)
+
+        set_speeds(SLOW_MIB_PER_S)
+        argv = (*self.argv, f"--log={self.log}")
+        with Terminal(argv, self.environment(OPERATOR), columns=140, lines=36) as terminal:
+            hurry = partial(set_speeds, UNLIMITED_MIB_PER_S)
+            evacuate_with_pause(terminal, node, is_any_copying, hurry)
+            return terminal.text
 
     def run_with_mishap(self, mishap: str, vm: str, text: str, before: Observation) -> list[Call]:
         """Return the call, and that of a colleague who races it."""
@@ -110,9 +162,11 @@ class Desk:
         return self.lab.cib().get("epoch")
 
     @contextmanager
-    def _slowed(self, vm: str, nodes: Sequence[str] = ()) -> Iterator[Callable[[int], None]]:
+    def _slowed(
+        self, vm: str, nodes: Sequence[str] = (), mib_per_s: int = ENDLESS_MIB_PER_S
+    ) -> Iterator[Callable[[int], None]]:
         speed = partial(set_speed, self.lab, vm, nodes=nodes) if vm != AT_ONCE else lambda _: None
-        speed(ENDLESS_MIB_PER_S)
+        speed(mib_per_s)
         yield speed
         speed(UNLIMITED_MIB_PER_S)  # The end of a job may have restored the old limit.
 
@@ -122,13 +176,11 @@ class Desk:
     ) -> Iterator[tuple[subprocess.Popen[bytes], Callable[[], Call]]]:
         """Yield the process, and a function that waits for its end."""
         lab = self.lab
-        hosts = lab.hosts if lab.is_site else lab.hosts[:1]
-        login = (*(f"--host={host}" for host in hosts), *lab.login_options)
         options = _OPTIONS.get(command.verb, ("--yes", "--json", "--log", self.log))
         with TemporaryFile("w+") as stdout, TemporaryFile("w+") as stderr:
             process = subprocess.Popen(
-                (self.program, *login, *respell(command.text, self.spelling).split(), *options),
-                env={"PATH": os.environ["PATH"], "HOME": str(lab.base / who), "LANG": "C.UTF-8"},
+                (*self.argv, *respell(command.text, self.spelling).split(), *options),
+                env=self.environment(who),
                 stdin=subprocess.DEVNULL,
                 stdout=stdout,
                 stderr=stderr,

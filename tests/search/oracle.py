@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from xml.etree.ElementTree import Element
 
-from lab import Lab
+from lab import Lab, power
 from search.calls import Command, Roles
 from search.settings import Configuration, find_changes, read_configuration
 
@@ -30,6 +30,7 @@ class Observation:
     active: Places = field(default_factory=dict)
     """Where Pacemaker believes each resource to be."""
     node_boot_ids: Mapping[str, str] = field(default_factory=dict)
+    """Of the nodes that have power."""
 
     @property
     def misplaced(self) -> list[str]:
@@ -45,11 +46,12 @@ class Observation:
 
 
 def observe(lab: Lab) -> Observation:
-    listed = {node: lab.run(node, "pgrep", "-af", "guest=", check=False) for node in lab.nodes}
+    powered = power.list_powered(lab)
+    listed = {node: lab.run(node, "pgrep", "-af", "guest=", check=False) for node in powered}
     processes = {
         vm.name: nodes
         for vm in lab.vms
-        if (nodes := tuple(n for n in lab.nodes if f"guest={vm.domain_name}," in listed[n]))
+        if (nodes := tuple(n for n in powered if f"guest={vm.domain_name}," in listed[n]))
     }
     guests = lab.consoles.wait_all({vm: lab.consoles.last(vm) for vm in processes})
     status = lab.crm_mon()
@@ -60,7 +62,7 @@ def observe(lab: Lab) -> Observation:
         {node: _ORDER.findall(read_log(lab, node)) for node in lab.nodes},
         frozenset(each.get("op_key").rsplit("_", 2)[0] for each in status.iter("failure")),
         read_active(status),
-        {node: (lab.members[node].root / "run/boot_id").read_text() for node in lab.nodes},
+        {node: (lab.members[node].root / "run/boot_id").read_text() for node in powered},
     )
 
 
@@ -85,7 +87,7 @@ def read_active(status: Element) -> Places:
 
 
 def read_log(lab: Lab, node: str) -> str:
-    path = lab.members[node].root / "var/log/pacemaker/pacemaker.log"
+    path = lab.members[node].directory / "upper/var/log/pacemaker/pacemaker.log"
     return path.read_text(errors="replace")
 
 

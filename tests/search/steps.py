@@ -3,21 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Sequence
-from contextlib import suppress
-from functools import partial
 from random import Random
 
-from lab import Lab, site
-from lab.pace import ENDLESS_MIB_PER_S, UNLIMITED_MIB_PER_S
-from lab.system import LabError
+from lab import site
 from search.advice import Advice
 from search.calls import CONSENT, Command
+from search.colleague import HAND, is_unwise, list_episodes
 from search.forecasts import list_copies, list_endangered
 from search.oracle import Observation
 from search.spelling import draw_spelling
-from support.waiting import PATIENCE_S
 
-HAND = "hand"
 ADVISED = "advised"
 """Before a command: the operator runs it because vmferry has just suggested it."""
 COLLEAGUE = "colleague"
@@ -35,6 +30,10 @@ journal. `raced VM COMMAND & OTHER`: a colleague begins another command then. `c
 presses Ctrl-C as soon as the command has changed the CIB."""
 FAILING_BACK = f"{FAILING}-back"
 """`failing-back VM rolling-reboot NODE`: the copy fails with which the VM returns."""
+SAMPLED = "sampled"
+"""`sampled VM COMMAND`: `check` and `audit` run during the copy of that VM."""
+PAUSED = "paused"
+"""`paused evacuate NODE`: on the board, with a pause during the first copy."""
 AT_ONCE = "-"
 _MAY_MIGRATE = (
     *("move", "evacuate", "unstandby", "failback", "balance", "rolling-reboot", "undo"),
@@ -80,6 +79,7 @@ def draw_steps(
             *_list_changes(random, nodes, others, state),
             *_list_moves(random, nodes, state),
             *_list_mishaps(random, nodes, state, MISHAPS if mishaps else (CTRL_C,)),
+            *list_episodes(random, nodes, state),
         ]
         # What was refused is refused again as long as nothing changes.
         if (state.configuration, state.processes) != last:
@@ -88,28 +88,41 @@ def draw_steps(
         tried.add(episode := random.choices(texts, weights)[0])
         for step in episode.split(", "):
             if step.startswith(HAND):
-                yield step
+                if not is_unwise(step, look()):
+                    yield step
+            elif step.startswith(PAUSED):
+                if _has_queue(preview(step.partition(" ")[2])):
+                    yield step
             elif not _is_pointless(step, look()):
                 consents = not step.startswith(_WITHOUT_CONSENT)
                 if consents and random.random() < _CONSENT_CHANCE:
                     step = f"{step} {CONSENT}"
                 if step.partition(" ")[0] in _MAY_MIGRATE and random.random() < _PREVIEW_CHANCE:
                     step = _draw_failure(random, step, preview(step))
-                is_anybodys = not step.startswith((*MISHAPS, "undo"))
+                is_anybodys = not step.startswith((*MISHAPS, SAMPLED, "undo"))
                 if mishaps and is_anybodys and random.random() < _COLLEAGUE_CHANCE:
                     step = f"{COLLEAGUE} {step}"
                 yield draw_spelling(random, step, _DOMAINS)
 
 
+def _has_queue(plan: dict | None) -> bool:
+    """Return whether the plan of an evacuation has several moves, which the board can pause."""
+    if not plan or plan["refusal"] or plan["way"] != "VM by VM" or plan["needs_allow_unchecked"]:
+        return False
+    return len(set(list_copies(plan)) & _DOMAINS.keys()) > 1
+
+
 def _draw_failure(random: Random, step: str, plan: dict | None) -> str:
-    """Return the step, perhaps with the failure of one of the copies in its plan."""
+    """Return the step, with the failure or a sample of one of the copies in its plan."""
     if not plan or plan["refusal"]:
         return step
     copies = [vm for vm in list_copies(plan) if vm in _DOMAINS]
     if dangerous := [vm for vm in copies if list_endangered(plan, vm)]:
         return f"{FAILING} {random.choice(dangerous)} {step}"
-    if not copies or random.random() >= _FAILURE_CHANCE:
+    if not copies:
         return step
+    if random.random() >= _FAILURE_CHANCE:
+        return f"{SAMPLED} {random.choice(copies)} {step}"
     mishap = random.choice((FAILING, FAILING_BACK)) if step.startswith("rolling") else FAILING
     return f"{mishap} {random.choice(copies)} {step}"
 
@@ -155,7 +168,8 @@ def _list_changes(
     yield 1, f"{random.choice(('stop', 'restart', 'refresh'))} {random.choice(others)}"
     yield 1, f"shutdown-cluster{random.choice(('', ' --until guests'))}, start-cluster"
     yield 1, "balance"
-    yield 2, f"rolling-reboot {random.choice(nodes)}"
+    pause = random.choice(("", "", " --pause before", " --pause after"))
+    yield 2, f"rolling-reboot {random.choice(nodes)}{pause}"
     if not (running := _list_running(state)):
         return
     vm, other = random.choices(running, k=2)
@@ -169,7 +183,6 @@ def _list_changes(
     yield 0.7, f"{CTRL_C} {AT_ONCE} {random.choice(('restart', 'refresh', 'stop'))} {vm}"
     yield 1, f"maintenance {random.choice((vm, source))}"
     yield 0.7, f"release {vm}"
-    yield 0.5, f"{HAND} standby {random.choice(nodes)}"
     for cold in sorted(set(running) - set(configuration.owners("allow-migrate"))):
         yield 1, f"fix {cold}{random.choice(('', '', ', undo'))}"
     if constraints := configuration.find_cli_constraints(vm):
@@ -190,7 +203,7 @@ def _list_moves(random: Random, nodes: Sequence[str], state: Observation) -> Ite
     yield 4, f"move {several} {target}{undo}"
     yield 2.5, f"{random.choice((f'ban {vm} {source}', f'prefer {vm} {target}'))}{lifetime}{undo}"
     yield 6, f"evacuate {source}{random.choice(('', '', '', ' --standby'))}"
-    yield 0.5, f"{HAND} move {vm} {target}"
+    yield 1.5 * (len(neighbours) - 1), f"{PAUSED} evacuate {source}"
     yield 1.5, f"{HAND} slow-move {vm} {target}, abort {vm}"
     scope = random.choice(("cluster", vm))
     end = f"maintenance {scope} --end"
@@ -205,6 +218,7 @@ def _list_mishaps(
     if not (moves := [move for move in _find_moves(nodes, state) if move[0] in live]):
         return
     (vm, source, target), (other, _, elsewhere) = random.choices(moves, k=2)
+    yield 1, f"{CTRL_C} {vm} rolling-reboot {source}"
     second = random.choice((f"move {other} {elsewhere}", f"abort {vm}", f"clear {vm}"))
     for weight, command in ((1, f"move {vm} {target}"), (0.6, f"evacuate {source}")):
         for mishap in mishaps:
@@ -241,44 +255,3 @@ def _is_pointless(step: str, state: Observation) -> bool:
         case ["start-cluster"]:
             return not state.configuration.is_shut_down
     return False
-
-
-def do_by_hand(lab: Lab, step: str, state: Observation, is_idle: Callable[[], bool]) -> bool:
-    """Returns whether it has left a migration running."""
-    match step.split()[1:]:
-        case ["fail", vm, node]:
-            lab.run(node, "crm_resource", "--fail", "--resource", vm, "--node", node, check=False)
-        case ["standby", node]:
-            lab.run(node, "crm_standby", "--node", node, "--update", "on")
-        case ["move", vm, node]:
-            lab.run(node, "crm_resource", "--move", "--resource", vm, "--node", node, check=False)
-        case ["slow-move", vm, node]:
-            set_speed(lab, vm, ENDLESS_MIB_PER_S)
-            do_by_hand(lab, f"{HAND} move {vm} {node}", state, is_idle)
-            copies = partial(is_copying, lab, vm, state)
-            lab.wait(lambda: copies() or is_idle(), PATIENCE_S, f"the move of {vm}")
-            if copies():
-                return True
-            set_speed(lab, vm, UNLIMITED_MIB_PER_S)
-        case ["virsh-migrate", vm, node]:
-            # Outside maintenance, Pacemaker would harm the guest without any help of vmferry.
-            if state.configuration.is_in_maintenance(vm):
-                for source in set(state.processes.get(vm, ())) - {node}:
-                    uri = f"qemu+tcp://{node}/system"
-                    lab.run(source, "virsh", "migrate", "--live", "--unsafe", lab.domains[vm], uri)
-        case _:
-            raise ValueError(f"no such step: {step}")
-    return False
-
-
-def is_copying(lab: Lab, vm: str, state: Observation) -> bool:
-    return any(
-        "Data remaining" in lab.run(at, "virsh", "domjobinfo", lab.domains[vm], check=False)
-        for at in state.processes.get(vm, ())
-    )
-
-
-def set_speed(lab: Lab, vm: str, mib_per_s: int, nodes: Sequence[str] = ()) -> None:
-    for node in nodes or lab.nodes:
-        with suppress(LabError):  # The node is rebooting.
-            lab.run(node, "virsh", "migrate-setspeed", lab.domains[vm], mib_per_s, check=False)

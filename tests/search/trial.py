@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import signal
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from random import Random
@@ -20,11 +21,14 @@ from lab.reset import REPLACE
 from search.advice import Advice, collect_advice, find_bad_advice
 from search.bare import find_bare_way, is_needed
 from search.calls import CONSENT, FAILED, INTERRUPTED, REFUSED, Call, Command
+from search.colleague import DISCONNECT, HAND, LOSE, do_by_hand
+from search.copies import set_speed
 from search.defaults import find_longest_silence_s, prepare_nodes
 from search.desk import OPERATOR, Desk
 from search.forecasts import find_false_warnings, list_endangered, list_open_actions
 from search.goals import find_broken_plan, find_unmet
 from search.limits import has_arrived_before_mount, list_announced_pins
+from search.logbook import Logbook
 from search.oracle import Observation, find_faults, observe, read_log, read_roles
 from search.reports import find_untrue_check, find_untrue_findings
 from search.spelling import read_spelling
@@ -34,11 +38,10 @@ from search.steps import (
     COLLEAGUE,
     FAILING,
     FAILING_BACK,
-    HAND,
     MISHAPS,
-    do_by_hand,
+    PAUSED,
+    SAMPLED,
     draw_steps,
-    set_speed,
 )
 from search.traits import (
     SITE,
@@ -47,7 +50,9 @@ from search.traits import (
     draw_traits,
     other_resources,
 )
+from search.witness import Sample, Witness, call_witness
 from support.paths import PROGRAM
+from support.statements.record import Kind
 from support.waiting import PATIENCE_S
 
 ABANDONED_WITHIN_S = 60
@@ -85,10 +90,18 @@ class Fault:
 
     @property
     def kinds(self) -> set[str]:
-        return {complaint.partition(":")[0] for complaint in self.complaints}
+        return {complaint.partition(":")[0].split()[0] for complaint in self.complaints}
+
+    @property
+    def gists(self) -> set[str]:
+        return set(map(_drop_times, self.complaints))
 
     def __str__(self) -> str:
         return "\n  ".join((*self.complaints, f"make test-search REPLAY='{self.script}'"))
+
+
+def _drop_times(complaint: str) -> str:
+    return re.sub(r"-?[\d.]+ s\b|\bnow\b", "", complaint)
 
 
 @dataclass
@@ -119,14 +132,14 @@ def search(
         steps = draw_steps(random, nodes, others, look, listen, trial.preview, mishaps=mishaps)
         while len(trial.result.operations) < operations:
             trial.take(next(steps))
-        return trial.result
+        return trial.end()
 
 
 def replay(script: Script, program: Path = PROGRAM) -> Result:
     with _begin(replace(script, steps=()), program) as trial:
         for step in script.steps:
             trial.take(step)
-        return trial.result
+        return trial.end()
 
 
 def shorten(fault: Fault, program: Path) -> Fault:
@@ -134,7 +147,7 @@ def shorten(fault: Fault, program: Path) -> Fault:
 
     def retry(**parts: Sequence[str]) -> Fault | None:
         faults = replay(replace(fault.script, **parts), program).faults
-        return next((each for each in faults if set(each.complaints) & set(fault.complaints)), None)
+        return next((each for each in faults if each.gists & fault.gists), None)
 
     steps = fault.script.steps
     tails = (retry(steps=steps[-count:]) for count in (1, 2, 3, 6) if count < len(steps))
@@ -152,7 +165,9 @@ def _begin(script: Script, program: Path) -> Iterator[_Trial]:
         lab.enter_network()
         lab.wait_guests()
         prepare_nodes(lab, script.traits)
-        yield _Trial(lab, script, program)
+        desk = Desk(lab, program)
+        with Logbook(lab) as logbook, call_witness(desk, logbook) as witness:
+            yield _Trial(desk, script, logbook, witness)
 
 
 def _find_last_try(calls: Sequence[Call]) -> Call:
@@ -161,8 +176,9 @@ def _find_last_try(calls: Sequence[Call]) -> Call:
 
 
 class _Trial:
-    def __init__(self, lab: Lab, script: Script, program: Path) -> None:
-        self._lab, self._desk = lab, Desk(lab, program)
+    def __init__(self, desk: Desk, script: Script, logbook: Logbook, witness: Witness) -> None:
+        lab = desk.lab
+        self._lab, self._desk, self._logbook, self._witness = lab, desk, logbook, witness
         self._quiet_s = 0.3 + find_longest_silence_s(script.traits)
         self._names = {*lab.nodes, *lab.domains, *lab.domains.values(), "mail"}
         self._names.update(other_resources(script.traits))
@@ -177,8 +193,12 @@ class _Trial:
         """The planned actions of this step that came after their command had exited."""
         self._reports: list[Call] = []
         self._reported: Observation | None = None
+        self._samples: list[Sample] = []
+        """Those that were taken during this step."""
         self._add_traits(script.traits)
         self.state = observe(lab)
+        witness.read_header()
+        logbook.begin()
 
     def preview(self, command: str) -> dict | None:
         plans = self._desk.run(Command(f"{command} --dry-run")).plans
@@ -194,15 +214,16 @@ class _Trial:
         result.script = replace(result.script, steps=(*result.script.steps, typed))
         step, spelling = read_spelling(typed, lab.domains)
         self._desk, self._late = replace(self._desk, spelling=spelling), []
-        if first == HAND:
-            if not do_by_hand(lab, step, self.state, self._is_idle):
-                self._wait_idle()
-            self.state, self.advice, self._undone_to = observe(lab), [], None
-            result.transcript.append(step)
-            return
         logged = {node: len(read_log(lab, node)) for node in lab.nodes}
         self._desk.log.write_text("")
-        before, printed = self.state, lab.consoles.sizes()
+        self._logbook.who = "root" if first == HAND else None
+        self._logbook.is_planned = first != HAND
+        if first == HAND:
+            self._complain(list(self._do_by_hand(step)), (), logged)
+            return
+        witness, before, printed = self._witness, self.state, lab.consoles.sizes()
+        at_rest = self._sample_at_rest() if first == SAMPLED else None
+        began, header, self._samples = time.time(), witness.read_header(), []
         calls = self._call(step)
         self._wait_idle()
         self.state = observe(lab)
@@ -217,13 +238,62 @@ class _Trial:
         ]
         if first == ADVISED:
             complaints += self._judge_advice(advice, calls[0], before, reports)
+        if all(call.code == 0 for call in calls) and not step.startswith(MISHAPS):
+            complaints += witness.judge_headers(began, header)
+            for sample in self._samples:
+                checks = (at_rest.check, reports[0])
+                complaints += witness.judge_sample(sample, checks, at_rest.audit)
+        if at_rest:
+            complaints += witness.judge_failover(at_rest.audit, at_rest.start)
+        if self.state != before:
+            complaints += witness.judge_history(self.state)
         self._remember(step, calls, reports, before)
-        told = {each for fault in result.faults for each in fault.complaints}
-        if complaints := [each for each in complaints if each not in told]:
-            said = (text for call in (*calls, *reports) for text in (call.stdout, call.stderr))
-            logs = (read_log(lab, node)[start:] for node, start in logged.items())
-            evidence = "\n".join((*said, self._desk.log.read_text(), *logs))
-            result.faults.append(Fault(result.script, tuple(complaints), evidence))
+        self._complain(complaints, (*calls, *reports), logged)
+
+    def end(self) -> Result:
+        """Judge the history as a whole."""
+        complaints = list(self._witness.judge_history(self.state, is_last=True))
+        self._complain(complaints, (), dict.fromkeys(self._lab.nodes, 0))
+        return self.result
+
+    def _complain(
+        self, complaints: Sequence[str], calls: Sequence[Call], logged: Mapping[str, int]
+    ) -> None:
+        """Add a fault for what is new among these complaints, and those about `watch`."""
+        result = self.result
+        told = {each for fault in result.faults for each in fault.gists}
+        found = {_drop_times(each): each for each in (*complaints, *self._witness.judge_watch())}
+        statements = self._witness.take_evidence()
+        if new := tuple(each for gist, each in found.items() if gist not in told):
+            said = (text for call in calls for text in (call.stdout, call.stderr))
+            logs = (read_log(self._lab, node)[start:] for node, start in logged.items())
+            evidence = "\n".join((*said, statements, self._desk.log.read_text(), *logs))
+            result.faults.append(Fault(result.script, new, evidence))
+
+    def _do_by_hand(self, step: str) -> Iterator[str]:
+        """Do it, and yield the complaints about what vmferry says of it."""
+        lab, witness, before = self._lab, self._witness, self.state
+        action, *names = step.split()[1:]
+        asked_at = time.time()
+        (audit,) = witness.ask("audit") if action == LOSE else (None,)
+        began = time.time()
+        if action == "fail":
+            self._logbook.note(Kind.FAILED, *names)
+        with self._logbook.disconnected() if action == DISCONNECT else nullcontext():
+            is_migrating = do_by_hand(lab, step, before, self._is_idle)
+        if not is_migrating:
+            self._wait_idle()
+        self.state, self.advice, self._undone_to = observe(lab), [], None
+        self.result.transcript.append(step)
+        if audit:
+            yield from witness.judge_failover(audit, asked_at)
+            yield from witness.judge_loss(audit, *names, began, self.state)
+        if not is_migrating and self.state != before:
+            yield from witness.judge_history(self.state)
+
+    def _sample_at_rest(self) -> Sample:
+        began, (audit,) = time.time(), self._witness.ask("audit")
+        return Sample(began, time.time(), self._ask_for_reports()[0], audit)
 
     def _ask_for_reports(self) -> list[Call]:
         """Run `check` and `doctor`, unless the lab is as it was when they last ran."""
@@ -238,6 +308,13 @@ class _Trial:
         first, _, rest = step.partition(" ")
         if first == COLLEAGUE:
             calls = [self._run(Command(rest), COLLEAGUE)]
+        elif first == PAUSED:
+            calls = [self._evacuate_with_pause(Command(rest))]
+        elif first == SAMPLED:
+            vm, _, text = rest.partition(" ")
+            sample = lambda: self._samples.append(self._witness.sample())  # noqa: E731
+            calls = [self._desk.run_slowly(vm, Command(text), self.state, sample)]
+            self._watch_exit(calls[0])
         elif first not in (*MISHAPS, FAILING_BACK):
             calls = [self._run(Command(rest if first == ADVISED else step))]
         else:
@@ -253,6 +330,12 @@ class _Trial:
         if calls[0].command.verb == "abort":
             set_speed(self._lab, calls[0].command.names[0], UNLIMITED_MIB_PER_S)
         return calls
+
+    def _evacuate_with_pause(self, command: Command) -> Call:
+        """The board has no exit code. It has succeeded if it has put the node into standby."""
+        screen = self._desk.evacuate_with_pause(command.node, self.state)
+        is_done = command.node in observe(self._lab).configuration.owners("standby")
+        return Call(command, 0 if is_done else FAILED, stderr=" ".join(screen.split()))
 
     def _run(self, command: Command, who: str = OPERATOR) -> Call:
         call = self._desk.run(command, who)
@@ -270,12 +353,13 @@ class _Trial:
             )
 
     def _finish_rolling_reboot(self, call: Call) -> list[Call]:
-        """Continue after a failed copy, and give up after any other failure."""
+        """Continue after a pause, Ctrl-C or a failed copy, and give up after any other failure."""
         calls = [call]
-        if call.code == FAILED and call.failed_copy:
+        is_paused = call.code == 0 and call.command.has("--pause")
+        if is_paused or call.code == INTERRUPTED or (call.code == FAILED and call.failed_copy):
             self._wait_idle()
             calls.append(self._run(Command("rolling-reboot --continue")))
-        if call.code == FAILED and calls[-1].code != 0:
+        if call.code != REFUSED and calls[-1].code != 0:
             calls.append(self._run(Command("rolling-reboot --end --start")))
         self._lab.wait_online()
         return calls[1:]
@@ -284,6 +368,8 @@ class _Trial:
         """Do what vmferry advises after a mishap. After a kill, the manual says `clear`."""
         self._wait_idle()
         advised = [each.command for each in collect_advice(call, self._names) if each.problem]
+        if call.code == INTERRUPTED and call.command.verb == "rolling-reboot":
+            return []  # It is continued.
         if call.code == INTERRUPTED:
             return [self._run(command) for command in advised or [call.command]]
         if call.code != -signal.SIGKILL:
@@ -339,12 +425,14 @@ class _Trial:
         if " & " in step:
             return  # The colleague may have undone it.
         earlier = {"undo": self._undone_to, "start-cluster": self._started_to}.get(command.verb)
-        if call.code == 0:
+        if call.code == 0 and not command.has("--pause"):
             unmet = find_unmet(command, earlier or before, after)
             yield from (f"goal: exit code 0, but {each}" for each in unmet)
-        if command.verb == "rolling-reboot" and calls[-1].command.has("--continue"):
+        if calls[-1].command.has("--continue") and calls[-1].code == 0:
             unmet = find_unmet(command, before, after)
             yield from (f"goal: --continue exited with 0, but {each}" for each in unmet)
+        if calls[-1].command.has("--start") and call.code in (0, INTERRUPTED):
+            yield f"goal: it could not be continued: {calls[-2].last_words}"
         is_disturbed = call.failed_copy if step.startswith(FAILING) else step.startswith(MISHAPS)
         if is_disturbed and call.code != REFUSED and not (call.failed_copy and call.code == 0):
             return  # Neither refused before the mishap, nor a success in spite of a failed copy.
@@ -388,7 +476,8 @@ class _Trial:
             after.configuration,
             after.processes,
         )
-        is_undoable = main.code == 0 and has_changed and step == main.command.text
+        is_plain = step == main.command.text or step.startswith(SAMPLED)
+        is_undoable = main.code == 0 and has_changed and is_plain
         self._undone_to = before if is_undoable else None
         if not before.configuration.is_shut_down:
             self._started_to = before
