@@ -12,7 +12,6 @@ from backends.model.cluster import VM, Cluster, Node, NodeState, Phase, VMState
 from backends.model.commands.node_commands import standby
 from backends.model.plan import BLOCKED, Action, ActionKind
 from backends.model.replace import replace
-from backends.pacemaker.xml import truth
 
 _INTERRUPTS = frozenset({ActionKind.MOVE, ActionKind.RESTART, ActionKind.RECOVER})
 
@@ -50,8 +49,10 @@ def list_held_vms(cluster: Cluster) -> list[str]:
     node is lost, so the scheduler's answer for them does not hold."""
     held = []
     for record in cluster.records:
-        if record.maintenance is None or truth(record.maintenance.before) or cluster.maintenance:
+        if record.maintenance is None or cluster.maintenance:
             continue
+        if record.maintenance.before not in (None, "false"):
+            continue  # A colleague's maintenance mode outlasts the hold.
         if cluster.vm(record.resource) and is_under_way(cluster, record):
             held.append(record.resource)
     return held
