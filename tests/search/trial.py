@@ -233,8 +233,8 @@ class _Trial:
             *(f"guest: two guests of {vm} ran" for vm in lab.consoles.ran_twice(printed)),
             *self._judge_result(step, calls, before),
             *self._late,
-            *(f"report: {each}" for each in find_untrue_check(reports[0], self.state, lab.nodes)),
-            *(f"report: {each}" for each in find_untrue_findings(reports[1], self.state)),
+            *(f"state: {each}" for each in find_untrue_check(reports[0], self.state, lab.nodes)),
+            *(f"state: {each}" for each in find_untrue_findings(reports[1], self.state)),
         ]
         if first == ADVISED:
             complaints += self._judge_advice(advice, calls[0], before, reports)

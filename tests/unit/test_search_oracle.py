@@ -1,6 +1,7 @@
 """The search's oracle sees each broken promise, so that a search without faults means something."""
 
 import json
+from itertools import count, islice
 from random import Random
 from xml.etree.ElementTree import fromstring
 
@@ -16,8 +17,9 @@ from search.goals import find_broken_plan, find_unmet
 from search.limits import has_arrived_before_mount, list_announced_pins
 from search.oracle import Observation, find_faults
 from search.reports import find_untrue_check, find_untrue_findings
-from search.settings import read_configuration
+from search.settings import Configuration, read_configuration
 from search.spelling import draw_spelling, read_spelling, respell
+from search.steps import draw_steps
 from search.traits import configure, configure_late, draw_traits
 from search.trial import Script
 
@@ -288,6 +290,39 @@ def test_drawn_traits_give_a_configuration_without_duplicate_ids():
         ids = [each.get("id") for each in configuration.iterfind(".//*[@id]")]
         references = [each.get("id") for each in configuration.iter("resource_ref")]
         assert len(ids) - len(references) == len(set(ids)), traits
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        "hand pcs resource ",
+        "hand crm resource ",
+        "maintenance on, hand restart-pacemaker alpha, ",
+        "hand lose alpha",
+        "hand disconnect",
+        "paused evacuate alpha",
+        "sampled p_vm-web1 ",
+        "rolling-reboot alpha --pause ",
+        "ctrl-c p_vm-web1 rolling-reboot alpha",
+    ],
+)
+def test_the_search_draws_what_operators_do_around_vmferry(words):
+    vms = (site.WEB1, site.WEB2)
+    places = dict.fromkeys(vms, ("alpha",))
+    live = frozenset((vm, "allow-migrate", "true") for vm in vms)
+    moves = ({"kind": "migrate", "resource": vm, "target": "bravo"} for vm in vms)
+    preview = plan(*moves, way="VM by VM", warnings=[])
+
+    def look():
+        """Return a cluster that has changed, so that an episode may be drawn again."""
+        settings = live | {("cluster", "changed", str(next(changes)))}
+        return Observation(
+            places, {}, Configuration(settings, vms=frozenset(vms)), {}, active=places
+        )
+
+    changes = count()
+    steps = draw_steps(Random(1), NODES, ["p_fs"], look, list, lambda _: preview)
+    assert words in ", ".join(islice(steps, 1000))
 
 
 def test_a_printed_sequence_is_read_back():
