@@ -34,6 +34,8 @@ class Evacuee(Struct, frozen=True):
     """The constraint that an earlier evacuation has left on it. Up to 0.4.0, also its own."""
     preference: Constraint | None = None
     """Its own, which it has again afterwards."""
+    is_elsewhere: bool = False
+    """Whether it ran on another node, and was only stopped because of those that left."""
 
 
 class Intent(Struct, frozen=True, kw_only=True):

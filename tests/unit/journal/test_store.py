@@ -390,7 +390,8 @@ def test_names_on_disk_stay() -> None:
         "follows_abort",
         *("edits", "before", "after", "domain", "is_running", "autostart", "definition"),
     }
-    assert fields(Evacuee) == ["vm", "target", "reboot", "calls", "removed", "preference"]
+    of_evacuee = ["vm", "target", "reboot", "calls", "removed", "preference", "is_elsewhere"]
+    assert fields(Evacuee) == of_evacuee
     assert fields(Note) == [
         *("at", "stage", "text", "command", "node", "edits", "boot_id", "pause", "update"),
         "was_restarted",

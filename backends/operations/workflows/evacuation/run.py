@@ -121,6 +121,7 @@ class Evacuation:
                 continue  # It was deleted while the plan was open.
             target = planned.goes_to(self._way)
             evacuee = Evacuee(vm.id, target, vm.id in confirmed, calls(vm))
+            evacuee = replace(evacuee, is_elsewhere=planned.is_elsewhere)
             evacuees.append(replace(evacuee, preference=find_preference(cluster, vm)))
         evacuees += _list_earlier_evacuees(cluster, self._run.journal, self._plan)
         return tuple(evacuees)
@@ -229,7 +230,7 @@ def read_last_evacuees(journal: Journal, cluster: Cluster, node: str) -> tuple[E
     found: list[Evacuee] = []
     for intent in journal.finished(cluster):
         if isinstance(intent, EvacuationIntent) and intent.node == node:
-            found.extend(intent.evacuees)
+            found += (each for each in intent.evacuees if not each.is_elsewhere)
         elif isinstance(intent, UnstandbyIntent) and intent.node == node and found:
             break
     return tuple({evacuee.vm: evacuee for evacuee in reversed(found)}.values())

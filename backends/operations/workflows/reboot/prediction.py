@@ -207,6 +207,12 @@ class _TurnPlanner:
             return
         earlier = [turn.node for turn in self._turns]
         turn = await make_turn(self._backend, evacuation, reboot, report, earlier)
+        drawn = (each.resource for each in turn.way_back.by_end_of_standby if each.avoids_harm)
+        if undecided := tuple(vm for vm in drawn if vm not in decided):
+            self._undecided[node] = undecided
+            names = some_of(undecided)
+            self._left_out[node] = f"Pacemaker would bring {names} back, which needs a restart"
+            return
         self._turns.append(replace(turn, shut_down=(*turn.shut_down, *trapped)))
 
     def make_plan(self, own: OwnNode, *, of_all: bool) -> RollingRebootPlan:

@@ -13,6 +13,7 @@ from backends.model.impact import Effect, Impact
 from backends.operations.planning.proposal import Context
 from backends.operations.workflows.evacuation.plan import EvacuationWay
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
+from backends.operations.workflows.evacuation.run import read_last_evacuees
 from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
 from backends.operations.workflows.reboot.proposal import propose_reboot
 from support.impacts import OTHER, TO_BRAVO, VM, stage
@@ -173,3 +174,25 @@ async def test_a_rolling_reboot_asks_about_a_guest_that_a_later_node_would_keep(
         assert (plan.reboot.nodes, plan.undecided) == (("bravo",), {"alpha": (VM,)})
         plan = await plan_rolling_reboot(backend, restarted=[VM])
         assert (plan.reboot.nodes, plan.stopped) == (("bravo", "alpha"), (VM,))
+
+
+async def test_a_rolling_reboot_asks_about_a_guest_that_pacemaker_would_bring_back(
+    monkeypatch, journal
+):
+    site = staged(monkeypatch, WAY_BACK)
+    site.guest.preferences = {"alpha": 5000}
+    async with living(site.backend) as backend:
+        assert (await plan_rolling_reboot(backend, ["alpha"])).undecided == {"alpha": (VM,)}
+        await reboot(backend, journal, "alpha", restarted=[VM])
+        assert (site.guest.host, site.guest.boots) == ("alpha", 2)
+        assert (VM, "alpha") not in site.migrations
+
+
+async def test_a_guest_that_only_restarts_with_it_has_not_left_the_node(monkeypatch, journal):
+    site = staged(monkeypatch)
+    dependent = site.backend.world.guest(OTHER)
+    dependent.host, dependent.after = "bravo", (VM,)
+    async with living(site.backend) as backend:
+        await carry_out(acts.confirm, await propose_emptying(backend, journal))
+        assert dependent.boots == 2
+        assert [each.vm for each in read_last_evacuees(journal, backend.cluster, "alpha")] == [VM]
