@@ -66,12 +66,20 @@ def with_outages(
                 told[number] = replace(entries[number], guest_end=how)
         for down in guest.find_outages([(n, entries[n]) for n in sorted({*numbers, *nodes})]):
             up_since = guest.up_since(down.outage.node, down.outage.began)
+            if up_since is None:  # A cleanup has erased the history since the guest came there.
+                up_since = _find_arrival([entries[number] for number in numbers], down.outage)
             end = end_of(down.outage, ends.get(vm, ()), up_since)
             outage = exact(down.outage, end, logged, [entries[number] for number in nodes])
             for number in down.numbers:
                 restarts = down.restarts == number
                 told[number] = _attach_outage(told[number], outage, end, restarts=restarts)
     return told
+
+
+def _find_arrival(own: Sequence[Entry], outage: Outage) -> float | None:
+    """Return when the guest was last started on the node of an outage, or migrated there."""
+    arrivals = (e for e in own if e.kind in ("started", *_MOVES) and e.target == outage.node)
+    return max((each.at for each in arrivals if each.at < outage.began), default=None)
 
 
 def _attach_outage(entry: Entry, outage: Outage, end: GuestEnd | None, *, restarts: bool) -> Entry:
