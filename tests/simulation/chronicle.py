@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from backends.clusters.simulated.state import Guest, Stage, State
+from backends.clusters.simulated.node_faults import FENCING_S
+from backends.clusters.simulated.state import IN_FLIGHT, Guest, Stage, State
 from backends.model.cluster import ConstraintKind
 from simulation.witness import get_boot
 from support.statements.record import Cause, Fact, Kind, Outage, Record
@@ -28,6 +29,8 @@ class _Sighting(NamedTuple):
     """`None` if it was down. It is down until its start has ended."""
     node: str | None
     stage: Stage | None
+    has_pacemaker: bool
+    """Whether Pacemaker ran on its node. Otherwise only the end of a fencing is recorded."""
 
 
 class Chronicle:
@@ -35,7 +38,7 @@ class Chronicle:
 
     def __init__(self, state: State) -> None:
         self._state = state
-        self.record = Record(tuple(state.hosts), tuple(state.guests), state.now)
+        self.record = Record(tuple(state.hosts), tuple(state.all_guests), state.now)
         self.is_planned = False
         """Whether vmferry takes nodes down on purpose."""
         self._open: dict[_Subject, Fact] = {}
@@ -116,20 +119,26 @@ class Chronicle:
         boot = get_boot(self._state, guest)
         if stage is Stage.START and guest.id in self._down:
             boot = None
-        nodes = (node for node in guest.runs_on if self._state.hosts[node].alive)
-        return _Sighting(boot, next(nodes, None), stage)
+        hosts = self._state.hosts
+        node = next((node for node in guest.runs_on if hosts[node].alive), None)
+        return _Sighting(boot, node, stage, node is not None and hosts[node].online)
 
     def _follow(self, guest: Guest) -> None:
         state, before, now = self._state, self._seen[guest.id], self._sight(guest)
-        was_copied = before.stage in (Stage.MIGRATE_TO, Stage.HELD, Stage.MIGRATE_FROM)
-        if was_copied and not (guest.activity and guest.activity.in_flight):
+        has_succeeded = before.stage is Stage.STOP_SOURCE and now.boot and not guest.failed
+        if before.stage in IN_FLIGHT and now.stage not in IN_FLIGHT and not has_succeeded:
             self._add(_Subject(Kind.MIGRATION_FAILED, guest.id), state.now)
-        if before.boot is not None and now.boot != before.boot:
+        down = self._down.get(guest.id)
+        if down and down.began == state.now and down.node and not state.hosts[down.node].alive:
+            down.cause = Cause.NODE_LOST  # At the same instant, nothing can tell what came first.
+        if before.boot is not None and now.boot != before.boot and guest.id in state.guests:
             cause = Cause.STOPPED if before.stage is Stage.STOP else Cause.CRASHED
             if not state.hosts[before.node].alive:
                 cause = Cause.NODE_LOST
-            wanted = _is_disabled(guest)
-            self._begin(Outage(guest.id, before.node, cause, state.now, wanted=wanted))
+            outage = Outage(guest.id, before.node, cause, state.now, wanted=_is_disabled(guest))
+            if cause is Cause.NODE_LOST and not before.has_pacemaker:
+                outage.unnoticed_s = FENCING_S
+            self._begin(outage)
             now = self._sight(guest)
         has_tried_start = before.stage is Stage.START and now.stage is not Stage.START
         if has_tried_start and now.boot is None and guest.id not in self._down:

@@ -111,6 +111,7 @@ class StatementTrial(Trial):
         self._config = home / "hook.toml"
         self.scripts: list[asyncio.Task[None]] = []
         self._is_calm = not case.strikes
+        self._is_in_transition = False
         self._board: IdleBoard | None = None
         self._headers: dict[str, float] = {}
         """When each header was first seen."""
@@ -161,6 +162,8 @@ class StatementTrial(Trial):
     def _look(self) -> None:
         self.chronicle.look()
         _record_failed_monitors(self.state)
+        if self._is_in_transition and self.state.busy:
+            self.state.unsettled = False  # Pacemaker ends a transition before it decides again.
         super()._look()
 
     def _reach(self, moment: Moment, text: str) -> None:
@@ -217,7 +220,9 @@ class StatementTrial(Trial):
         self.world.kill(node)
         self.state.unsettled = False  # Like Pacemaker, decide on the whole recovery at once.
         self.chronicle.look()
+        self._is_in_transition = True
         await self._wait_for_rest()
+        self._is_in_transition = False
         if audit is not None:
             places = self.chronicle.list_places()
             when = {"lost_at": lost_at, "settled_at": self.state.now, "tolerance_s": TOLERANCE_S}

@@ -17,6 +17,7 @@ QUICK = [
 FURTHER = [
     "0 said:migrate-tied",
     "21 said:migrate-tied hand-brings-other@5",
+    "127 said:balance arrival-fails@4 guest-off@11",
     "1 said:refresh",
     "0 said:restart",
     "1 said:ban guest-off@1",

@@ -135,7 +135,8 @@ def _list_errors(
 
 
 def _allow_delay(real: Outage, noticed_s: float) -> float:
-    return noticed_s if real.cause in (Cause.NODE_LOST, Cause.CRASHED) else 0
+    is_accident = real.cause in (Cause.NODE_LOST, Cause.CRASHED)
+    return real.unnoticed_s + (noticed_s if is_accident else 0)
 
 
 def _parse_span(text: str) -> int:

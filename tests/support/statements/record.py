@@ -24,7 +24,8 @@ class Cause(Enum):
 @dataclass(slots=True)
 class Outage:
     """A guest did not run. `node`: where it had run. `ended`: when it ran again, if it has.
-    `wanted`: whether its target role was Stopped; `None` if the witness does not know."""
+    `wanted`: whether its target role was Stopped; `None` if the witness does not know.
+    `unnoticed_s`: for how long the cluster could not know of it, if more than usual."""
 
     vm: str
     node: str | None
@@ -32,6 +33,7 @@ class Outage:
     began: float
     ended: float | None = None
     wanted: bool | None = None
+    unnoticed_s: float = 0
 
 
 class Kind(Enum):
