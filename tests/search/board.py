@@ -69,7 +69,7 @@ def evacuate_with_pause(
     terminal.until_sees(f"Evacuate: {node}")
     read_until(lambda: False, 1)
     terminal.type("\r")
-    terminal.until_sees("d Details")
+    terminal.until(lambda text: "d details" in text.lower(), "the plan")
     read_until(lambda: False, 1)
     terminal.type("\r")
     terminal.until_sees(_TASK)

@@ -11,13 +11,16 @@ from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, field, replace
+from math import inf
 from pathlib import Path
 from random import Random
+from subprocess import TimeoutExpired
 from xml.etree.ElementTree import tostring
 
 from lab import Lab
 from lab.pace import UNLIMITED_MIB_PER_S
 from lab.reset import REPLACE
+from lab.system import LabError
 from search.advice import Advice, collect_advice, find_bad_advice
 from search.bare import find_bare_way, is_needed
 from search.calls import CONSENT, FAILED, INTERRUPTED, REFUSED, Call, Command
@@ -130,16 +133,12 @@ def search(
         others = other_resources(traits)
         look, listen = (lambda: trial.state), (lambda: trial.advice)
         steps = draw_steps(random, nodes, others, look, listen, trial.preview, mishaps=mishaps)
-        while len(trial.result.operations) < operations:
-            trial.take(next(steps))
-        return trial.end()
+        return trial.take_all(steps, operations)
 
 
 def replay(script: Script, program: Path = PROGRAM) -> Result:
     with _begin(replace(script, steps=()), program) as trial:
-        for step in script.steps:
-            trial.take(step)
-        return trial.end()
+        return trial.take_all(iter(script.steps))
 
 
 def shorten(fault: Fault, program: Path) -> Fault:
@@ -204,7 +203,18 @@ class _Trial:
         plans = self._desk.run(Command(f"{command} --dry-run")).plans
         return plans[-1] if plans else None
 
-    def take(self, typed: str) -> None:
+    def take_all(self, steps: Iterator[str], operations: float = inf) -> Result:
+        """Take steps until so many commands have run. Then judge the history as a whole."""
+        try:
+            while len(self.result.operations) < operations and (step := next(steps, None)):
+                self._take(step)
+            complaints = list(self._witness.judge_history(self.state, is_last=True))
+        except (AssertionError, LabError, TimeoutExpired) as error:
+            complaints = [f"stuck: {error}"]
+        self._complain(complaints, (), dict.fromkeys(self._lab.nodes, 0))
+        return self.result
+
+    def _take(self, typed: str) -> None:
         """Run and judge a step. The oracle gets it with the names of resources."""
         lab, result = self._lab, self.result
         first, _, rest = typed.partition(" ")
@@ -249,12 +259,6 @@ class _Trial:
             complaints += witness.judge_history(self.state)
         self._remember(step, calls, reports, before)
         self._complain(complaints, (*calls, *reports), logged)
-
-    def end(self) -> Result:
-        """Judge the history as a whole."""
-        complaints = list(self._witness.judge_history(self.state, is_last=True))
-        self._complain(complaints, (), dict.fromkeys(self._lab.nodes, 0))
-        return self.result
 
     def _complain(
         self, complaints: Sequence[str], calls: Sequence[Call], logged: Mapping[str, int]

@@ -27,6 +27,8 @@ NOTICED_S = 15.0
 """By then, corosync has missed a node."""
 _SETTLES_S = 30
 _UNSETTLED = ("checking failover", "quorum?")
+_SLOW = "is slow to respond"
+"""That can be true of any daemon on a busy machine, and the logbook does not measure it."""
 _ONLOOKER = "onlooker"
 
 
@@ -177,6 +179,7 @@ class Witness:
         """A node that cannot be reached may go by the name that the operator has typed."""
         nodes = dict(zip(self._desk.lab.hosts, self._desk.lab.nodes, strict=True))
         said = [json.loads(line) for line in path.read_text().split("\n")[:-1]]
+        said = [each for each in said if _SLOW not in each.get("text", "")]
         return [each | {"node": nodes.get(each.get("node"), each.get("node"))} for each in said]
 
 
