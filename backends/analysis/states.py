@@ -11,13 +11,10 @@ from backends.model.commands.resource_commands import HELD
 _NODE_WORDS = {
     NodeState.STANDBY: "in standby",
     NodeState.MAINTENANCE: "in maintenance mode",
-    NodeState.PENDING: "joining the cluster",
+    NodeState.PENDING: "pending (its Pacemaker is stopped or still starting)",
     NodeState.UNKNOWN: "in an unknown state",
 }
-_AS_A_REASON = {
-    NodeState.PENDING: "still joining the cluster",
-    NodeState.UNCLEAN: "unclean, and must be fenced first",
-}
+_AS_A_REASON = {NodeState.UNCLEAN: "unclean, and must be fenced first"}
 
 SILENT = frozenset({NodeState.UNCLEAN, NodeState.OFFLINE})
 """The states of nodes that say nothing."""

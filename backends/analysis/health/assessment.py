@@ -63,6 +63,7 @@ from backends.analysis.states import (
     Presence,
     describe_silence,
     is_down,
+    node_state_text,
     presence,
     state_text,
     unmanaged_text,
@@ -291,7 +292,7 @@ def _fault_of(cluster: Cluster, node: Node) -> str:
 
 
 _NODE_PROBLEMS = {
-    NodeState.PENDING: (Grade.WARNING, "is joining the cluster"),
+    NodeState.PENDING: (Grade.WARNING, f"is {node_state_text(NodeState.PENDING)}"),
     NodeState.MAINTENANCE: (Grade.NOTE, "is in maintenance mode"),
     NodeState.STANDBY: (Grade.NOTE, "is in standby"),
 }

@@ -26,7 +26,7 @@ _OF_NODES = {
     NodeState.MAINTENANCE: "it was in maintenance mode",
     NodeState.OFFLINE: "it was offline",
     NodeState.UNCLEAN: "it was lost",
-    NodeState.PENDING: "it was still joining",
+    NodeState.PENDING: "its Pacemaker was stopped or still starting",
 }
 """Why a node in this state starts no VM."""
 

@@ -41,7 +41,10 @@ def vm_is(found: VM) -> Callable[[Cluster], Cluster]:
     [
         (node_is(NodeState.STANDBY), "bravo cannot take it: it is in standby"),
         (node_is(NodeState.MAINTENANCE), "bravo cannot take it: it is in maintenance mode"),
-        (node_is(NodeState.PENDING), "bravo cannot take it: it is still joining the cluster"),
+        (
+            node_is(NodeState.PENDING),
+            "bravo cannot take it: it is pending (its Pacemaker is stopped or still starting)",
+        ),
         (node_is(NodeState.UNCLEAN), "bravo cannot take it: it is unclean"),
         (node_is(NodeState.OFFLINE), "bravo cannot take it: it is offline"),
         (node_is(NodeState.UNCLEAN, 0), "web1 is on alpha, which is unclean"),

@@ -19,7 +19,7 @@ from backends.operations.workflows.evacuation.plan import (
 _NOT_NOW = {
     NodeState.STANDBY: "it is already in standby",
     NodeState.MAINTENANCE: "it is in maintenance mode, so Pacemaker will not move its VMs",
-    NodeState.PENDING: "it is still joining the cluster",
+    NodeState.PENDING: "its Pacemaker is stopped or still starting",
     NodeState.UNCLEAN: "it is unclean and will be fenced",
     NodeState.OFFLINE: "it is offline",
 }
