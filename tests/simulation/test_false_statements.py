@@ -39,9 +39,9 @@ def _see_standby(cluster, vm, node, scores):
     return _list_places(cluster, vm, replace(node, state=NodeState.STANDBY), scores)
 
 
-def _date_too_early(*arguments):
+def _date_too_late(*arguments):
     outage = _exact(*arguments)
-    return replace(outage, began=outage.began - 10)
+    return replace(outage, began=outage.began + 4)
 
 
 FAULTS = {
@@ -50,8 +50,8 @@ FAULTS = {
         "1 said:migrate restart-in-maintenance@1",
         ["since: wrong ", "why web1: wrong ", "report: invents "],
     ),
-    "an outage begins too early": (
-        {"backends.history.timeline.outages.exact": _date_too_early},
+    "an outage begins too late": (
+        {"backends.history.timeline.outages.exact": _date_too_late},
         "1 said:migrate probes-fail@1",
         ["since: wrong beginning"],
     ),
