@@ -211,12 +211,11 @@ class Logbook:
     def _begin_outage(self, vm: str, earlier: frozenset[Process], at: float) -> Outage:
         node = min(earlier)[0]
         has_power = self._find_process(node, "run/libvirtd.pid")
-        # A stop may have been wanted for only a moment, or for another resource.
-        may_be_wanted = self._configuration.owners("target-role", "Stopped") or any(
-            self._record.find(Kind.DISABLED, start=at - 10, end=at, vm=vm)
-        )
-        cause = Cause.STOPPED if has_power else Cause.NODE_LOST
-        outage = Outage(vm, node, cause, at, wanted=None if may_be_wanted else False)
+        outage = Outage(vm, node, Cause.STOPPED if has_power else Cause.NODE_LOST, at)
+        if vm in self._configuration.owners("target-role", "Stopped"):
+            outage.wanted = True
+        elif not any(self._record.find(Kind.DISABLED, start=at - 10, end=at, vm=vm)):
+            outage.wanted = False  # Neither through its group, nor until a moment ago.
         if len(earlier) > 1:
             outage.node = None
         return outage

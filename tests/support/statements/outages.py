@@ -42,7 +42,7 @@ def judge_why(
     """Judge `why VM --json` or `why NODE --json`. Of a VM, no outage may be missing that nobody
     wanted. `why` does not claim to list the others."""
     told = [each for each in (why["outage"], *why["other_outages"], *why["casualties"]) if each]
-    due = [each for each in record.outages if each.vm == why["subject"] and not each.wanted]
+    due = [each for each in record.outages if each.vm == why["subject"] and each.wanted is False]
     found = _compare(record, told, due, asked_at, tolerance_s, noticed_s)
     return [f"why {why['subject']}: {each}" for each in found]
 
