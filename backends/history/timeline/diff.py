@@ -18,7 +18,7 @@ from backends.history.timeline.patch import (
     section,
     state_of,
 )
-from backends.history.timeline.vm_events import active_on
+from backends.history.timeline.vm_events import active_on, list_rejoined
 from backends.model.cluster import LOST, NodeState
 from backends.model.replace import replace
 from backends.model.text import with_reason
@@ -103,11 +103,12 @@ def _cleaned(before: TransitionInput, after: TransitionInput) -> Iterator[Change
     """VMs whose history on a node was deleted, though the node has stayed. A cleanup deletes the
     fail count first, and the scheduler may decide in between."""
     allowed = before.barred.keys() - after.barred.keys()
+    rejoined = list_rejoined(before, after)
     for vm in after.cib.vms:
         had, has = (_history_on(each, vm.id) for each in (before, after))
         deleted = had.keys() - has.keys()
         for node in sorted(deleted | {node for name, node in allowed if name == vm.id}):
-            if after.nodes.get(node) in GONE or before.nodes.get(node) in GONE:
+            if after.nodes.get(node) in GONE or before.nodes.get(node) in GONE or node in rejoined:
                 continue
             what = "history" if node in deleted else "fail count"
             expiry = ", and so does failure-timeout" if failures_expire(before) else ""
@@ -183,6 +184,8 @@ def _of_node(
     if leaves and new not in GONE:
         text = f"Pacemaker was told to stop on {name}"  # The node itself may stay up.
         return Entry(at, "shutdown", Severity.WARNING, text, node=name)
+    if old is new and name in list_rejoined(before, after):
+        return Entry(at, "node-back", Severity.GOOD, f"{name} is back", node=name)
     if old is None or old is new:
         return None
     if new is NodeState.UNCLEAN:

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import pairwise, product
 
 from msgspec import Struct
 
@@ -86,7 +87,27 @@ def vm_events(inputs: Sequence[TransitionInput]) -> tuple[VMEvent, ...]:
             done.setdefault(resource, []).append((operation, number))
     found = [event for vm, each in done.items() for event in _of_vm(vms[vm], each)]
     found += (event for vm in vms for event in _find_unwatched_ends(vm, inputs))
+    found += _find_erased_stops(inputs)
     return tuple(sorted(found, key=lambda event: event.entry.at))
+
+
+def list_rejoined(before: TransitionInput, after: TransitionInput) -> list[str]:
+    """Return the nodes whose Pacemaker has stopped and started again between two inputs. That
+    erases their histories."""
+    left = before.node_states.leaving - after.node_states.leaving
+    return sorted(node for node in left if after.nodes.get(node) not in GONE)
+
+
+def _find_erased_stops(inputs: Sequence[TransitionInput]) -> Iterator[VMEvent]:
+    """Yield the stops of the VMs that had nowhere to go when Pacemaker restarted on their node."""
+    for number, (before, after) in enumerate(pairwise(inputs), 1):
+        for node, vm in product(list_rejoined(before, after), (vm.id for vm in after.cib.vms)):
+            if node not in active_on(before, vm) or _is_unmanaged(before, vm, node):
+                continue
+            if not active_on(after, vm):
+                text = f"{vm} was stopped on {node}"
+                entry = Entry(before.at, "stopped", Severity.WARNING, text, vm, node)
+                yield VMEvent(entry, number, vm)
 
 
 def _find_unwatched_ends(vm: str, inputs: Sequence[TransitionInput]) -> Iterator[VMEvent]:

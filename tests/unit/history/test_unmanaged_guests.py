@@ -65,6 +65,28 @@ def test_a_guest_that_ended_meanwhile_was_found_not_running(way, is_absence_reco
     assert list_outages(*inputs, state(1202, STARTED)) == [(OutageKind.ENDED, "alpha", 1100, 1201)]
 
 
+def leaving(at, way=None):
+    """Return an input in which Pacemaker was told to stop on alpha."""
+    attributes = f'<instance_attributes id="t">{PAIR.format("shutdown", at)}</instance_attributes>'
+    told = f'<transient_attributes id="1">{attributes}</transient_attributes><lrm id="1">'
+    text = cib(at, RUNS).decode().replace('<lrm id="1">', told)
+    return taken((text.replace(*WAYS[way]) if way else text).encode(), at)
+
+
+@pytest.mark.parametrize("back", [{}, MISSED], ids=["not probed yet", "probed"])
+def test_a_restart_of_pacemaker_does_not_hide_the_stop_that_it_has_erased(back):
+    inputs = [state(990, RUNS), leaving(1000), state(1101, back), state(1202, STARTED)]
+    assert list_outages(*inputs) == [(OutageKind.REBOOTED, "alpha", 1000, 1201)]
+    told = [[each.kind for each in entry.all()] for entry in build_timeline(inputs, ())]
+    assert told == [["shutdown", "stopped"], ["node-back", "started"]]
+
+
+@each_way
+def test_a_restart_of_pacemaker_stops_no_unmanaged_guest(way):
+    inputs = [leaving(1000, way), state(1099, {}, way), state(1101, FOUND, way)]
+    assert list_outages(state(990, RUNS, way), *inputs) == []
+
+
 def test_a_guest_that_was_moved_by_hand_has_not_ended():
     moved = MISSED | {("web", "bravo"): [operation("monitor", 1102)]}
     inputs = [state(990, RUNS, "vm"), state(1101, MISSED, "vm"), state(1103, moved, "vm")]
