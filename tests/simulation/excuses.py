@@ -67,6 +67,7 @@ class Limit(StrEnum):
     FOREIGN_FAILURE = "A colleague's failed migration can count as your failure"
     RACE = "An event just before a command is not seen"
     STALE_ARRIVAL = "A guest can arrive on a replica that has just become stale"
+    LAST_WRITER = "The history can name the wrong author"
 
 
 @dataclass(eq=False)

@@ -5,6 +5,13 @@ from simulation.excuses import Limit
 UNNAMED_CONSTRAINT = "`check` does not tell of what is left: cli-prefer-web1"
 DB_KEPT_DOWN = "a hold kept db down for over 20 s, though it could start"
 KNOWN_COMPLAINTS = {
+    # The rolling reboot sets its mark and removes it in the instant of a colleague's standby.
+    "0 said:rolling-reboot-homes hand-standby@1": {
+        Limit.LAST_WRITER: [
+            f"{command}: 'bravo was put in standby' was done by carl, not by root"
+            for command in ("why web1", "since")
+        ]
+    },
     # Two of four nodes shut down. web1 is released and leaves alpha, which then takes the quorum.
     "7283 refresh target-leaves@3 source-stops-services@8": {
         Limit.LOST_QUORUM: ["web1 was to be stopped", "web1 was stopped"]

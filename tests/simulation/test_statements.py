@@ -19,6 +19,8 @@ FURTHER = [
     "21 said:migrate-tied hand-brings-other@5",
     "127 said:balance arrival-fails@4 guest-off@11",
     "1 said:refresh",
+    "0 said:failback source-dies@8",
+    "7 said:drop-evacuating source-stops-services@6 target-leaves@8",
     "0 said:restart",
     "1 said:ban guest-off@1",
     "0 said:migrate source-dies@4",

@@ -264,7 +264,7 @@ def _of_migration(before: Migration | None, after: Migration | None, vm: VM) -> 
             state = "paused" if vm.state is VMState.PAUSED else "running"
             text = f"{vm.id} is now {state} on {vm.node}"
             yield _Change("migration-done", Severity.GOOD, text, vm.id, vm.node)
-        elif vm.node is None and vm.state is VMState.UNKNOWN:
+        elif vm.state is VMState.UNKNOWN and vm.node in (None, before.target):
             text = f"the migration of {vm.id} has ended; it is not yet known where it is running"
             yield _Change("migration-ended", Severity.WARNING, text, vm.id, before.target)
         elif before.target is not None and _has_arrived(vm, before.target):

@@ -10,6 +10,7 @@ from backends.model.cluster import NodeState
 GONE = frozenset({NodeState.OFFLINE, NodeState.UNCLEAN})
 NEAR_S = 60.0
 """The other nodes notice within this time that a node is missing."""
+_CLOCKS_DIFFER_S = 5.0
 WENT_ON_ALONE = "it continued alone, without quorum"
 
 
@@ -24,9 +25,13 @@ def went_on_alone(node: str, at: float, fenced: float, inputs: Sequence[Transiti
     was alive, but cut off. If none of its inputs is left, this cannot be known.
 
     A node that boots is alone too, so an input proves nothing if it was written after the node was
-    `fenced`, or by a Pacemaker that had never seen the others.
+    `fenced`, or by a Pacemaker that had never seen the others. Nor does one from before the node
+    last had quorum.
     """
+    quorate = (each for each in inputs if each.quorum and each.nodes.get(node) not in (None, *GONE))
+    joined = max((each.at for each in quorate if each.at < at), default=0.0)
     alone = (each for each in inputs if each.dc == node and each.quorum is False)
+    alone = (each for each in alone if each.at > joined - _CLOCKS_DIFFER_S)
     near = (each for each in alone if abs(each.at - at) <= NEAR_S and each.at < fenced)
     return any(each.nodes.keys() - each.node_states.unseen - {node} for each in near)
 
