@@ -198,6 +198,8 @@ class _Trial:
         self.state = observe(lab)
         witness.read_header()
         logbook.begin()
+        for vm in self.state.failed:
+            logbook.note(Kind.FAILED, vm)  # Pacemaker still remembers it.
 
     def preview(self, command: str) -> dict | None:
         plans = self._desk.run(Command(f"{command} --dry-run")).plans

@@ -7,8 +7,7 @@ import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import dataclass, replace
-from math import inf
+from dataclasses import dataclass
 from pathlib import Path
 from subprocess import DEVNULL, Popen
 
@@ -186,8 +185,7 @@ class Witness:
 def _judge_answer(record: Record, call: Call, asked_at: float) -> Iterator[str]:
     times = {"asked_at": asked_at, "tolerance_s": TOLERANCE_S, "noticed_s": NOTICED_S}
     if call.command.verb == "report" and call.stdout:
-        covered = record.find_outages(None, record.began, inf)
-        yield from outages.judge_report(replace(record, outages=covered), call.stdout, **times)
+        yield from outages.judge_report(record, call.stdout, **times)
         return
     yield from _list_silent([call])
     for document in call.documents:

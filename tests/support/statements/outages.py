@@ -50,7 +50,7 @@ def judge_why(
 def judge_report(
     record: Record, report: str, *, asked_at: float, tolerance_s: float, noticed_s: float = 0
 ) -> list[str]:
-    """Judge the Markdown of `report -`, which has to cover the record and no earlier outage."""
+    """Judge the Markdown of `report -`, which has to cover the record."""
     text, found = report.replace("\\", ""), []
     for match in _WENT_DOWN.finditer(text):
         own = (each for each in record.outages if each.vm == match["vm"])
@@ -73,7 +73,8 @@ def judge_report(
     for real in record.outages:
         is_over = real.ended is not None and real.ended < asked_at - tolerance_s
         is_reboot = real.wanted is False and real.cause is not Cause.NOT_STARTED
-        if is_over and is_reboot and not any(fits(real, *each) for each in told):
+        is_due = is_over and is_reboot and real.began >= record.began
+        if is_due and not any(fits(real, *each) for each in told):
             found.append(f"omits {_describe(real, record)}")
     return [f"report: {each}" for each in dict.fromkeys(found)]
 
