@@ -121,13 +121,23 @@ def read_ties(
             tie = (*members.get(dependent.id, ()), *members.get(other.id, ()))
             if cloned.isdisjoint(tie):
                 yield tie
-            elif other.state in ("promoted", "master") and not mandatory:
+            elif other.state in PROMOTED and (not mandatory or _has_one_primary(root, other.id)):
                 users = with_promoted.setdefault(other.id, [])
                 users += (name for name in tie if name not in cloned)
     yield from map(tuple, with_promoted.values())
     for group in root.iterfind("configuration/resources/group"):
         if not mandatory or _has_option(group, "collocated"):
             yield members.get(group.get("id", ""), ())
+
+
+def _has_one_primary(root: etree._Element, name: str) -> bool:
+    """Whether this is a clone that is promoted on at most one node, as it is by default."""
+    for clone in root.iterfind("configuration/resources/*"):
+        if clone.get("id") == name and clone.tag != "bundle":
+            pairs = (*clone.iter("nvpair"), *root.iterfind("configuration/rsc_defaults//nvpair"))
+            limits = (each for each in pairs if each.get("name") in ("promoted-max", "master-max"))
+            return all(each.get("value") == "1" for each in limits)
+    return False
 
 
 def _has_option(group: etree._Element, option: str) -> bool:

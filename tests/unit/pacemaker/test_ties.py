@@ -52,7 +52,24 @@ async def test_vms_on_the_promoted_role_of_one_clone_take_turns(role, expected):
     backend = Mock(configuration=AsyncMock(return_value=text))
     companions = await find_companions(backend, ["a", "b", "c"], moved=["a", "b", "c"])
     assert [each.vms for each in companions] == expected
-    assert not merge_ties(parse_cib(text).ties, {"a", "b", "c"})  # They may still run apart.
+
+
+@pytest.mark.parametrize(
+    ("meta", "expected"),
+    [
+        ({}, (("a", "b"),)),
+        ({"promoted-max": "1"}, (("a", "b"),)),
+        ({"promoted-max": "2"}, ()),
+        ({"master-max": "2"}, ()),
+    ],
+)
+def test_vms_on_a_single_primary_can_only_move_together(meta, expected):
+    constraints = "".join(
+        colocate(name, "ms").replace("/>", ' with-rsc-role="Promoted"/>') for name in "ab"
+    )
+    clone = f'<clone id="ms">{nvpairs("meta_attributes", "m", meta)}{ADDRESS}</clone>'
+    ties = parse_cib(cib(THREE + clone, constraints=constraints)).ties
+    assert merge_ties(ties, {"a", "b", "c"}) == expected
 
 
 def test_tied_vms_share_their_lowered_stickiness():
