@@ -184,6 +184,8 @@ class Desk:
                 stdin=subprocess.DEVNULL,
                 stdout=stdout,
                 stderr=stderr,
+                # Linux shares the CPU among sessions, and each daemon of the lab has its own.
+                start_new_session=True,
                 # A shell that runs the search in the background has it ignore Ctrl-C.
                 preexec_fn=partial(signal.signal, signal.SIGINT, signal.SIG_DFL),
             )
