@@ -8,7 +8,7 @@ from typing import TypeVar
 from lxml import etree
 from msgspec import Struct
 
-from backends.analysis.constraints import is_move_constraint
+from backends.analysis.constraints import has_expired, is_move_constraint
 from backends.history.inputs.transition import TransitionInput
 from backends.history.timeline.patch import Change, Part, Step, section
 from backends.model.cluster import Constraint, ConstraintKind
@@ -186,6 +186,9 @@ class _Configurations(Struct, frozen=True):
         verb, kind = ("banned from", "ban") if ban else ("told to run on", "prefer")
         severity = Severity.WARNING if ban else Severity.NEUTRAL
         text = f"{constraint.vm} was {verb} {constraint.node} ({constraint.id})"
+        if has_expired(constraint, self.after.at):
+            kind, severity = "constraint", Severity.NEUTRAL
+            text = f"the constraint {constraint.id} was set, but had already expired"
         parts, vm, node = [_constraint(constraint.id)], constraint.vm, constraint.node
         for each in self.after.cib.move_bans:
             if each.vm == vm and not ban:

@@ -40,6 +40,8 @@ def _find_left_behind(entries: Iterable[Entry]) -> set[Entry]:
 def _ends(later: Entry, setting: Entry) -> bool:
     if later.kind == "cleared" and later.node != setting.node:
         return False  # That is a ban.
+    if later.kind == "constraint":  # A preference that has expired may be put back too.
+        return later.is_reversal and setting.kind == "prefer"
     return later.kind in _ENDED_BY[setting.kind]
 
 
