@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -26,8 +27,7 @@ NOTICED_S = 15.0
 """By then, corosync has missed a node."""
 _SETTLES_S = 30
 _UNSETTLED = ("checking failover", "quorum?")
-_SLOW = "is slow to respond"
-"""That can be true of any daemon on a busy machine, and the logbook does not measure it."""
+_NEEDS_ALL_INPUTS = re.compile(r": (omits an outage|wrong intention):")
 _ONLOOKER = "onlooker"
 
 
@@ -178,7 +178,8 @@ class Witness:
         """A node that cannot be reached may go by the name that the operator has typed."""
         nodes = dict(zip(self._desk.lab.hosts, self._desk.lab.nodes, strict=True))
         said = [json.loads(line) for line in path.read_text().split("\n")[:-1]]
-        said = [each for each in said if _SLOW not in each.get("text", "")]
+        # On a busy machine any node may answer too late, which the logbook does not measure.
+        said = [each for each in said if each["event"] != "stale"]
         return [each | {"node": nodes.get(each.get("node"), each.get("node"))} for each in said]
 
 
@@ -197,8 +198,9 @@ def _judge_answer(record: Record, call: Call, asked_at: float) -> Iterator[str]:
             found += reasons.judge_reasons(
                 record, document, asked_at=asked_at, tolerance_s=TOLERANCE_S
             )
-        # It says that it could not read the history of a node that is off.
-        yield from (each for each in found if not (document["dark"] and "omits" in each))
+        if document["dark"]:  # It says that it could not read the history of a node that is off.
+            found = [each for each in found if not _NEEDS_ALL_INPUTS.search(each)]
+        yield from found
 
 
 def _list_silent(calls: Sequence[Call]) -> Iterator[str]:
