@@ -260,7 +260,8 @@ def _of_migration(before: Migration | None, after: Migration | None, vm: VM) -> 
         text = _describe_phase(after)
         yield _Change("migration-phase", Severity.NEUTRAL, text, vm.id, after.target)
     elif before is not None and after is None:
-        if vm.node == before.target and vm.state in (VMState.RUNNING, VMState.PAUSED):
+        is_up = vm.state in (VMState.RUNNING, VMState.PAUSED) or _has_just_finished(vm, before)
+        if vm.node == before.target and is_up:
             state = "paused" if vm.state is VMState.PAUSED else "running"
             text = f"{vm.id} is now {state} on {vm.node}"
             yield _Change("migration-done", Severity.GOOD, text, vm.id, vm.node)
@@ -276,6 +277,13 @@ def _of_migration(before: Migration | None, after: Migration | None, vm: VM) -> 
         else:
             text = f"the migration of {vm.id} ended without reaching {before.target or 'a target'}"
             yield _Change("migration-failed", Severity.BAD, text, vm.id, before.target)
+
+
+def _has_just_finished(vm: VM, migration: Migration) -> bool:
+    """The status may still show the stop on the source when the history has its result."""
+    ends = (last_operation(vm, node or "") for node in (migration.source, migration.target))
+    done = [each.task for each in ends if each is not None and each.succeeded]
+    return vm.state is VMState.STOPPING and done == ["stop", "migrate_from"]
 
 
 def _has_arrived(vm: VM, target: str) -> bool:
