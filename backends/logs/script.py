@@ -31,7 +31,7 @@ label() { grep --line-buffered -a -H --label="$1" ''; }
 
 matching() {  # PATTERNS, each ended by a newline: the lines that match all
   case ${1#*"$nl"} in
-    '') grep $unbuffered -a -i -E -e "${1%"$nl"}" ;;
+    '') grep ${unbuffered:+"$unbuffered"} -a -i -E -e "${1%"$nl"}" ;;
     *) matching "${1%%"$nl"*}$nl" | matching "${1#*"$nl"}" ;;
   esac
 }

@@ -53,7 +53,7 @@ from search.traits import (
     draw_traits,
     other_resources,
 )
-from search.witness import Sample, Witness, call_witness
+from search.witness import NoWitness, Sample, Witness, call_witness
 from support.paths import PROGRAM
 from support.statements.record import Kind
 from support.waiting import PATIENCE_S
@@ -136,8 +136,10 @@ def search(
         return trial.take_all(steps, operations)
 
 
-def replay(script: Script, program: Path = PROGRAM) -> Result:
-    with _begin(replace(script, steps=()), program) as trial:
+def replay(script: Script, program: Path = PROGRAM, *, with_witness: bool = True) -> Result:
+    """`with_witness`: also judge what vmferry says. That compares times, so it needs a machine that
+    is not busy with other labs."""
+    with _begin(replace(script, steps=()), program, with_witness) as trial:
         return trial.take_all(iter(script.steps))
 
 
@@ -158,15 +160,17 @@ def shorten(fault: Fault, program: Path) -> Fault:
 
 
 @contextmanager
-def _begin(script: Script, program: Path) -> Iterator[_Trial]:
+def _begin(script: Script, program: Path, with_witness: bool = True) -> Iterator[_Trial]:
     base, is_site = f"search-{os.getpid()}", SITE in script.traits
     with Lab.up(script.nodes, base=base, owner=os.getpid(), is_site=is_site) as lab:
         lab.enter_network()
         lab.wait_guests()
         prepare_nodes(lab, script.traits)
         desk = Desk(lab, program)
-        with Logbook(lab) as logbook, call_witness(desk, logbook) as witness:
-            yield _Trial(desk, script, logbook, witness)
+        with Logbook(lab) as logbook:
+            called = call_witness(desk, logbook) if with_witness else nullcontext(NoWitness())
+            with called as witness:
+                yield _Trial(desk, script, logbook, witness)
 
 
 def _find_last_try(calls: Sequence[Call]) -> Call:

@@ -183,6 +183,25 @@ class Witness:
         return [each | {"node": nodes.get(each.get("node"), each.get("node"))} for each in said]
 
 
+class NoWitness:
+    """Stands in for the witness where only what vmferry does is judged."""
+
+    def take_evidence(self) -> str:
+        return ""
+
+    def read_header(self) -> str:
+        return ""
+
+    def judge_watch(self) -> Iterator[str]:
+        return iter(())
+
+    def judge_headers(self, start: float, before: str) -> Iterator[str]:
+        return iter(())
+
+    def judge_history(self, state: Observation, *, is_last: bool = False) -> Iterator[str]:
+        return iter(())
+
+
 def _judge_answer(record: Record, call: Call, asked_at: float) -> Iterator[str]:
     times = {"asked_at": asked_at, "tolerance_s": TOLERANCE_S, "noticed_s": NOTICED_S}
     if call.command.verb == "report" and call.stdout:

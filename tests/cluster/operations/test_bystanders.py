@@ -84,7 +84,7 @@ def variant(script: str, codes: list[int], name: str):
     ],
 )
 def test_bystanders_keep_running_or_are_named(script: str, codes: list[int]) -> None:
-    result = replay(Script.parse(script))
+    result = replay(Script.parse(script), with_witness=False)
     assert (result.faults, result.warned) == ([], 0), [each.evidence for each in result.faults]
     assert [code for _, code, _ in result.operations] == codes, result.operations
 
