@@ -93,7 +93,7 @@ def test_what_is_not_known_is_null_and_never_zero(vmferry: Vmferry) -> None:
     stated = {"id", "state", "live_migration", "orphan", "managed", "failed", "constraints"}
     vm = document["vms"][0]
     assert vm.pop("found_on") == vm.pop("tags") == []
-    assert (vm.pop("guest"), vm.pop("moves")) == ("not known", "stays")
+    assert (vm.pop("guest"), vm.pop("moves")) == ("not known", "not known")
     assert all(vm[key] is None for key in vm.keys() - stated)
     assert vm["live_migration"] == {"possible": None, "reason": None}
     for key in ("cpu_percent", "memory_bytes", "memory_used_bytes"):
