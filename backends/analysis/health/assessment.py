@@ -121,7 +121,7 @@ class HealthAssessor:
     def __init__(self) -> None:
         self._vms: dict[str, tuple[_Judged, _Problems]] = {}
         self._of_resources: tuple[HealthInputs | None, _Problems] = (None, ())
-        self._report: tuple[Report | None, _Problems] = (None, ())
+        self._report: tuple[Report | None, tuple[tuple[Problem, Finding], ...]] = (None, ())
         self._faulty: frozenset[str] = frozenset()
         self._found: list[_Problems] = []
         self._health = Health()
@@ -184,7 +184,7 @@ class HealthAssessor:
         if known.report is not self._report[0] or faulty != self._faulty:
             self._report = (known.report, tuple(_of_report(known.report, faulty)))
             self._faulty = faulty
-        yield self._report[1]
+        yield tuple(each for each, found in self._report[1] if not _is_outdated(cluster, found))
         yield tuple(_of_queue(known.queue))
 
 
@@ -531,7 +531,7 @@ def _of_mobility(known: _Judged) -> Iterator[Problem]:
         yield problem
 
 
-def _of_report(report: Report | None, faulty: frozenset[str]) -> Iterator[Problem]:
+def _of_report(report: Report | None, faulty: frozenset[str]) -> Iterator[tuple[Problem, Finding]]:
     """Yield the doctor's errors and urgent warnings, for each VM concerned. What follows from
     another error, or from the fault of a `faulty` node, appears only in the doctor's own view."""
     report = report or Report(())
@@ -549,7 +549,15 @@ def _of_report(report: Report | None, faulty: frozenset[str]) -> Iterator[Proble
             steps = tuple(advise_on_finding(report, finding))
             for vm in finding.concerns or (finding.vm,):
                 node = None if vm else finding.node
-                yield Problem(grade, ProblemKind.DOCTOR, text, vm, node, fault, finding.why, steps)
+                why = finding.why
+                yield Problem(grade, ProblemKind.DOCTOR, text, vm, node, fault, why, steps), finding
+
+
+def _is_outdated(cluster: Cluster, finding: Finding) -> bool:
+    """Whether it is only about a VM's migration to the node on which that VM has since arrived."""
+    vm = cluster.vm(finding.vm) if finding.vm and finding.live_only else None
+    targets = {path.target for path in finding.paths if path.source is None}
+    return vm is not None and vm.node is not None and targets == {vm.node}
 
 
 def _grade_finding(report: Report, finding: Finding) -> Grade | None:

@@ -27,7 +27,16 @@ from backends.model.findings import (
     State,
     Topic,
 )
-from backends.model.impact import AT_RISK, CANNOT_RUN, RUN_UNKNOWN, UNPROTECTED, Impact, Start, Stop
+from backends.model.impact import (
+    AT_RISK,
+    CANNOT_RUN,
+    RUN_UNKNOWN,
+    UNPROTECTED,
+    Effect,
+    Impact,
+    Start,
+    Stop,
+)
 from backends.model.loss import Loss, LossKind
 from backends.model.replace import replace
 from backends.operations.workflows.fixes.shortcomings import plan_fitting
@@ -177,6 +186,15 @@ async def test_the_audit_names_what_a_failover_loses(backend, impact):
 async def test_check_warns_only_of_what_is_urgent(backend, impact, warns):
     health = judge_health(backend.cluster, HealthInputs(Report((finding(impact),))))
     assert any(each.kind is ProblemKind.DOCTOR for each in health.urgent) is warns
+
+
+async def test_a_harmful_way_is_no_problem_once_the_vm_runs_at_its_end(backend):
+    vm = backend.cluster.vms[0]
+    for node in NODES:
+        way = (MigrationPath(target=node),)
+        found = finding(Impact(Effect.HARMS), State.WRONG, vm=vm.id, paths=way)
+        health = judge_health(backend.cluster, HealthInputs(Report((found,))))
+        assert any(each.kind is ProblemKind.DOCTOR for each in health.urgent) is (node != vm.node)
 
 
 async def test_a_fitting_has_the_warnings_and_unknowns_of_its_vm(backend, monkeypatch):
