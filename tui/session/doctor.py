@@ -6,6 +6,7 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable
 
+from backends.analysis.op_history import calls
 from backends.analysis.states import silent_nodes
 from backends.backend import Backend
 from backends.model.cluster import LOST, CibVersion, Cluster
@@ -59,6 +60,8 @@ class DoctorService:
         """The nodes that were silent or still joining during an examination, and are not back."""
         self._returned: frozenset[str] = frozenset()
         """Those that have answered again since the last examination began."""
+        self._missed: frozenset[str] = frozenset()
+        """The VMs that were moving during the last examination, and could not be checked."""
         self._next_after_return = 0.0
         """When a node that answers again may cause the next examination, monotonic seconds."""
 
@@ -108,7 +111,8 @@ class DoctorService:
         self._runner.ui.redraw()
 
     async def _examine(self) -> None:
-        version = (await self._runner.backend.settled()).version
+        before = await self._runner.backend.settled()
+        self._missed = frozenset()
         self._silent, self._returned = (
             self._silent | _list_absent(self._runner.backend.cluster),
             frozenset(),
@@ -120,7 +124,8 @@ class DoctorService:
             self.set_examination(replace(self.examination, failed=str(error), running_since=None))
         else:
             self._follow_nodes(self._runner.backend.cluster)
-            self._take(_without(report, self._returned), version)
+            self._missed = _list_missed(report, before, self._runner.backend.cluster)
+            self._take(_without(report, self._returned), before.version)
         if self._again:
             self.examine()
         self._on_examined()
@@ -153,6 +158,12 @@ class DoctorService:
                 self.set_examination(replace(self.examination, report=self.report))
             self._runner.ui.run_in_background(RETURNED, self._examine_returned, exclusive=True)
 
+    def _follow_vms(self, cluster: Cluster) -> None:
+        """A guest that the doctor has looked for in the wrong place is examined once it rests."""
+        if self._missed and not cluster.migrations and not cluster.busy_resources:
+            self._missed = frozenset()
+            self.examine()
+
     async def _examine_returned(self) -> None:
         await asyncio.sleep(self._next_after_return - time.monotonic())
         if self._returned:
@@ -162,6 +173,7 @@ class DoctorService:
     def follow_configuration(self, cluster: Cluster) -> None:
         """Notice that the configuration or a node has changed since the examination."""
         self._follow_nodes(cluster)
+        self._follow_vms(cluster)
         known, now = self._version, cluster.version
         if known is None or now is None or self.examination.stale_since is not None:
             return
@@ -173,6 +185,17 @@ def _list_absent(cluster: Cluster) -> frozenset[str]:
     """Return the nodes that cannot be examined fully. The doctor skips a node that is still
     joining the cluster, although its libvirt already answers."""
     return silent_nodes(cluster) | {node.name for node in cluster.nodes if node.state in LOST}
+
+
+def _list_missed(report: Report, before: Cluster, after: Cluster) -> frozenset[str]:
+    """Return the VMs with an unanswered check that have moved, stopped or started meanwhile."""
+    unchecked = {each.vm for each in report.findings if each.state is State.UNKNOWN}
+    earlier = {vm.id: calls(vm) for vm in before.vms if vm.id in unchecked}
+    return frozenset(
+        vm.id
+        for vm in after.vms
+        if vm.id in earlier and (calls(vm) != earlier[vm.id] or vm.id in after.busy_resources)
+    )
 
 
 def _keep_blocked_ports(before: Report | None, report: Report) -> Report:

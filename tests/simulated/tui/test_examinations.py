@@ -231,3 +231,24 @@ async def test_the_health_tab_does_not_count_the_doctors_warnings(backend, journ
         await at_the_doctor(operator)
         await operator.until_sees("Doctor(")
         assert not operator.sees("Health(")
+
+
+async def test_a_guest_that_moves_during_an_examination_is_examined_again(
+    backend, journal, monkeypatch
+):
+    examine, moved = backend.examine, asyncio.Event()
+
+    async def examine_after_the_move(probes):
+        if any("domains" in (each.name for each in asked) for asked in probes.values()):
+            await moved.wait()
+        return await examine(probes)
+
+    monkeypatch.setattr(backend, "examine", examine_after_the_move)
+    async with at_the_app(backend, journal) as operator:
+        doctor = operator.controller.doctor
+        await operator.until(lambda: doctor.examination.running_since is not None, "examining")
+        colleague_moves(operator, "web2", "charlie")
+        await operator.until(lambda: backend.cluster.vm("web2").node == "charlie", "moved")
+        moved.set()
+        await operator.until(lambda: doctor.examination.before is not None, "examined twice")
+        assert not doctor.report.unchecked.findings
