@@ -87,7 +87,9 @@ def find_bad_advice(
         for vm in sorted(before.processes.keys() - after.processes.keys()):
             yield f"it leaves {vm} stopped"
     if call.command.verb == "clear":
-        for each in sorted(before.configuration.own_constraints - after.configuration.constraints):
+        for each in sorted(
+            before.configuration.own_constraints - after.configuration.own_constraints
+        ):
             if not each.has_expired and not _is_mentioned(each, advice.text):
                 yield f"it removes {each.id}"
 

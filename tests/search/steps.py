@@ -156,6 +156,8 @@ def _list_ways_back(state: Observation) -> Iterator[Episode]:
         yield 8, f"cleanup {vm}"
     for name in configuration.owners("is-managed", "false"):
         yield 10, f"manage {name}"
+    if configuration.owners("standby"):
+        return  # `adopt` would withhold `--unsafe`, which the lab's imitation of NFS needs.
     for vm in sorted(state.processes.keys() - configuration.vms):
         yield 60, f"adopt {_DOMAINS[vm]} --name {vm} --definition /srv/lab/vm/{vm}.xml"
 
