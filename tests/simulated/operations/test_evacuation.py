@@ -251,6 +251,15 @@ async def test_failure_stops_evacuation_and_remaining_vms_stay(
     assert found(backend, "db-primary").constraints == ()
 
 
+async def test_advice_after_a_failure_names_the_vm_that_keeps_its_constraint(backend, journal):
+    backend.world.guest("db-primary").preferences = {"charlie": 1000}
+    backend.world.fail_next_migration("build-7")
+    await backend.refresh()
+    proposal = await propose_evacuation(Context(backend, journal), "charlie", at_once=1)
+    error = await failure_of(confirm_and_run(proposal))
+    assert "run `vmferry clear db-primary`" in error.fix
+
+
 async def test_stopped_evacuation_reports_vm_locations_without_failing(
     backend: SimulatedBackend, journal: Journal
 ) -> None:

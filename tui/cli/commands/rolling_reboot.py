@@ -409,7 +409,9 @@ async def _offer(cli: Invocation, proposal: RebootProposal) -> None:
         fix = None
         if stays:
             clauses.append(f"{all_of(describe_stays(stays))} did not return")
-            fix = "`vmferry failback NODE` moves a node's VMs back once that is possible"
+            homes = sorted({each.home for each in stays.values()})
+            commands = all_of([f"`{shlex.join(('vmferry', 'failback', n))}`" for n in homes])
+            fix = f"once that is possible, run {commands}"
         raise WorkflowFailed("; ".join(clauses), fix=fix)
 
     document = plan_document(plan) | eta_document(proposal)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Sequence
 from functools import partial
 
@@ -135,5 +136,7 @@ async def _run_revert(proposal: AnyProposal, run: Run) -> None:
     `WorkflowFailed` if the constraints have to stay."""
     node = proposal.name
     if kept := await revert_left_behind(run.allowing(proposal.stakes.stopped), node):
-        raise WorkflowFailed(kept, fix="`vmferry clear VM` shows what would happen without them")
+        vms = ",".join(e.resource for e in find_left_behind(run.cluster, node) if e.prefers)
+        clear = shlex.join(("vmferry", "clear", vms))
+        raise WorkflowFailed(kept, fix=f"`{clear}` shows what would happen without them")
     run.say(Stage.DONE, f"{node} is in standby and empty")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NoReturn
@@ -88,8 +89,8 @@ async def give_up(run: Run, intent: EvacuationIntent, cause: VmferryError) -> No
     fixes += describe_pins(run)
     if held:
         fixes.append(
-            f"the constraints of {', '.join(held)} remain, because these VMs would return "
-            "without them. To remove them, run `vmferry clear VM`"
+            f"the constraints that keep {all_of(held)} from moving back remain. "
+            f"To remove them, run `{shlex.join(('vmferry', 'clear', ','.join(held)))}`"
         )
     why = f"before that, {cause.text}" if describe_news(places, cluster) else cause.text
     raise WorkflowFailed(f"{state}; {why}", where=node, fix="; ".join(fixes) or None)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import shlex
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
@@ -142,7 +143,9 @@ class _Start:
         elif pending := find_pending(run.cluster):
             fix = membership.format_steps(pending)
         elif left:
-            fix = "resolve that, or use `vmferry start VM`"
+            vms = [name for name in left if run.cluster.vm(name)]
+            by_hand = shlex.join(("vmferry", "start", ",".join(vms)))
+            fix = f"resolve that, or use `{by_hand}`" if vms else "resolve that"
         else:
             fix = "see `vmferry status`"
         raise WorkflowFailed("; ".join(failures), fix=fix)
