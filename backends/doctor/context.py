@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Mapping
+from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property, wraps
 from typing import Any, TypeVar
@@ -89,7 +89,7 @@ class CheckContext:
         if self.targets_asked:
             wanted = {self.targets_asked.get(vm.id) for vm in self.cluster.vms if vm.node == node}
             return tuple(name for name in self.nodes if name in wanted and name != node)
-        return tuple(name for name in self.nodes if name != node)
+        return tuple(name for name in self.hosting if name != node)
 
     @cached_property
     def barred(self) -> Mapping[str, frozenset[str]]:
@@ -129,6 +129,16 @@ class CheckContext:
         if not barred:
             return self.nodes
         return tuple(name for name in self.nodes if name not in barred or name in here)
+
+    def hosts_of(self, vms: Iterable[str]) -> tuple[str, ...]:
+        """The examined nodes on which any of these VMs runs or may run."""
+        found = frozenset[str]().union(*map(self.hosts, vms))
+        return tuple(name for name in self.nodes if name in found)
+
+    @cached_property
+    def hosting(self) -> tuple[str, ...]:
+        """The nodes that are asked what VMs need. Without any VM, all examined nodes."""
+        return self.hosts_of(vm.id for vm, _ in self.vms) if self.vms else self.nodes
 
     def may_go(self, vm: str, node: str) -> bool:
         """Whether a VM may be moved to that node, and the node can be examined."""

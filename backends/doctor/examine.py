@@ -249,13 +249,12 @@ def probes_by_node(
     context: CheckContext, checks: Sequence[Check], *, further: bool = False
 ) -> Mapping[str, tuple[Probe, ...]]:
     """The probes for each node, without duplicates. Nodes without probes are left out."""
-    hosting = {node for vm, _ in context.vms for node in context.hosts(vm.id)}
     of_any_node = [c for c in checks if (c.further_on_every_node if further else c.on_every_node)]
     asked = {
         node: tuple(
             {
                 probe.name: _with_own_hypervisor(context, probe)
-                for check in (checks if node in hosting or not context.vms else of_any_node)
+                for check in (checks if node in context.hosting else of_any_node)
                 for probe in (check.further_probes if further else check.probes)(context, node)
             }.values()
         )

@@ -18,7 +18,7 @@ from backends.model.cluster_shell import FIND_SHELLS
 from backends.model.daemons import MAIN_DAEMONS, has_no_connection
 from backends.model.errors import BadAnswer
 from backends.model.failures import cite
-from backends.model.findings import Doubt, Finding, Probe, ProbeResult, State, Topic
+from backends.model.findings import Doubt, Finding, MigrationPath, Probe, ProbeResult, State, Topic
 from backends.model.impact import Impact
 from backends.model.text import with_reason
 from backends.pacemaker import domains as config_names
@@ -196,6 +196,11 @@ def unanswered(
     return Finding(
         topic, check, State.UNKNOWN, seen, node=node, impact=impact, doubt=doubt, daemons=daemons
     )
+
+
+def list_paths_between(node: str, others: Iterable[str]) -> tuple[MigrationPath, ...]:
+    """Return both directions. A difference between nodes affects only VMs that may use both."""
+    return tuple(way for n in others for way in (MigrationPath(node, n), MigrationPath(n, node)))
 
 
 def decode(text: str, kind: type[T], what: str) -> T:

@@ -95,8 +95,11 @@ def starts_from_file(resource: Resource) -> bool:
 @cached_per_context
 def _choose_readers(context: CheckContext) -> Mapping[str, str | None]:
     """Return the node on which each file is read first: that of its guest, if it runs."""
+    # The choice must hold for all rounds, and the first may show that a standby node only votes.
+    ready = {node.name for node in context.cluster.nodes if not node.standby}
     first = next(iter(context.nodes), None)
-    return {own.config: vm.node or first for vm, own in context.vms if own.config}
+    hosts = {vm.id: (n for n in context.hosts(vm.id) if n in ready) for vm, _ in context.vms}
+    return {r.config: vm.node or next(hosts[vm.id], first) for vm, r in context.vms if r.config}
 
 
 def _is_variant(context: CheckContext, path: str, node: str) -> bool:

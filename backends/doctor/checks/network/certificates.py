@@ -103,9 +103,8 @@ def judge(context: CheckContext) -> Iterator[Finding]:
 
 
 def _judge(context: CheckContext, probe: Probe, vms: tuple[str, ...]) -> Iterator[Finding]:
-    outputs = {
-        node: context.output(node, probe.name) for node in context.nodes if context.answered(node)
-    }
+    hosts = filter(context.answered, context.hosts_of(vms))
+    outputs = {node: context.output(node, probe.name) for node in hosts}
     parsed = {node: store_of(output) for node, output in outputs.items() if output.ok}
     stores = {node: store for node, store in parsed.items() if store.is_complete}
     unprepared = bool(stores) and not any(

@@ -351,9 +351,9 @@ def _run_by(context: CheckContext, *daemons: str) -> str | None:
 def restart_of(context: CheckContext, node: str | None) -> Fix:
     """Restart the daemon that runs the guests, so that it reads its files again.
 
-    Without a node, the fix is for the daemon of the first node.
+    Without a node, the fix is for the daemon of the first node that may run a VM.
     """
-    daemon = daemon_of(context, node or next(iter(context.nodes), ""))
+    daemon = daemon_of(context, node or next(iter(context.hosting), ""))
     own = replace(daemon, resource=_run_by(context, daemon.driver))
     return own.restarting(f"systemctl restart {daemon.driver}")
 

@@ -236,5 +236,4 @@ CHECK = Check(
     "configuration",
     judge,
     in_plan=("allow-migrate", DEPENDENCIES, "target-role", "utilization"),
-    on_every_node=("utilization",),
 )

@@ -108,11 +108,13 @@ def _judge_migrate_to(
         )
     given = parse_duration(operation.get("timeout"))
     told = f"{limit_s:.0f} s" + ("" if given else " (Pacemaker's default, since none is set)")
-    if vm.node is None:
+    if vm.node is None or (vm.id in context.barred and not context.targets(vm.id)):
         why = "its node is not known" if context.cluster.limitation else "it is not running"
-        seen = f"{told}; {why}"
+        seen = f"{told}; {'it has no node to go to' if vm.node else why}"
         return Finding(Topic.RESOURCE, check, State.NOT_USED, seen, vm=vm.id)
     speeds = speeds_from(vm.node, _limit_bytes_per_s(resource), suffix_of(resource))
+    if vm.id in context.barred:
+        speeds = {node: speeds[node] for node in context.targets(vm.id) if node in speeds}
     size = memory_bytes(context, vm)
     if size is None or not speeds:
         missing = "the size of its RAM" if size is None else "the speed of the link"

@@ -36,7 +36,7 @@ def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
                 users.setdefault((dependent.id, provider.id), []).append(vm.id)
                 needed[provider.id] = provider.promotable
         for restriction in configuration.restrictions:
-            if restriction.restricts(needed):
+            if restriction.restricts(needed) and not _is_idle_ban(context, restriction, vm):
                 restricted.setdefault(restriction, []).append(vm.id)
     for (upper, lower), vms in users.items():
         dependent, provider = configuration.resources[upper], configuration.resources[lower]
@@ -47,6 +47,13 @@ def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
                 yield replace(finding, concerns=tuple(dict.fromkeys(vms)))
     for restriction, vms in restricted.items():
         yield replace(_of_restriction(context, restriction), concerns=tuple(vms))
+
+
+def _is_idle_ban(context: CheckContext, restriction: Restriction, vm: VM) -> bool:
+    """Return whether a ban by command keeps storage only from where the VM cannot run anyway."""
+    barred = context.barred.get(vm.id, frozenset()).difference(context.hosts(vm.id))
+    is_ban = is_cli_constraint(restriction.id) and bool(restriction.banned)
+    return is_ban and barred.issuperset(restriction.banned)
 
 
 def _places(vm: VM, resource: Resource, storage: Storage, files: list[str]) -> Iterator[PathInfo]:

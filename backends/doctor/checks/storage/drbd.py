@@ -243,7 +243,7 @@ def list_stale_signs(
 def views(context: CheckContext, node: str) -> dict[int, View]:
     """A node's DRBD devices by minor. Devices about which it did not answer are left out."""
     configured = _try(parse_configured, context.output(node, CONFIGURED.name).stdout) or ()
-    shown = _try(answers.parse_show, context.output(node, SHOW.name).stdout)
+    shown = _try(answers.parse_show, context.output(node, SHOW.name).stdout) or {}
     found: dict[int, View] = {}
     text = context.output(node, PROC.name).stdout
     proc = _try(answers.parse_proc, text) or {}
@@ -259,17 +259,15 @@ def views(context: CheckContext, node: str) -> dict[int, View]:
         )
     for resource in _try(answers.parse_status, context.output(node, STATUS.name).stdout) or ():
         config = next((each for each in configured if each.name == resource.name), None)
-        if shown is not None and resource.name in shown:
-            net = _weakest_settings(
-                _peers_in_cluster(context, node, shown[resource.name], lambda each: each.peer)
-            )
+        nets = _peers_in_cluster(context, node, shown.get(resource.name, ()), lambda n: n.peer)
+        if resource.name in shown:
+            net = _weakest_settings(nets)
         else:
             net = config.net if config is not None else Net()
         for minor in resource.minors or (config.minors if config is not None else ()):
             if minor not in found:
-                found[minor] = View(
-                    resource, net, series, _file(resource, config), config.net if config else None
-                )
+                file, written = _file(resource, config), config.net if config else None
+                found[minor] = View(resource, net, series, file, written, connections=nets)
     return {minor: _inside(context, node, view, configured) for minor, view in found.items()}
 
 
@@ -368,7 +366,9 @@ def _of_view(context: CheckContext, node: str, use: _Use) -> Iterator[Finding]:
 def _of_primaries(context: CheckContext, view: View, use: _Use) -> Iterator[Finding]:
     if use.local_filesystem:
         return
-    net = view.net
+    barred = set(context.nodes).difference(context.hosts_of(use.vms))
+    used = tuple(n for n in view.connections if _node_named(context, n.peer or "") not in barred)
+    net = _weakest_settings(used) if used else view.net
     adjust = drbd_fixes.allow_two_primaries(view)
     opened = _agent_allows_two_primaries(context, use.vms)
     both = "during a migration both nodes have its disk open: DRBD must let both be primary"

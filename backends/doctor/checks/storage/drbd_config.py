@@ -36,6 +36,8 @@ class View(Struct, frozen=True):
     """What that file says. `net` is what is in force."""
     outside: tuple[Peer, ...] = ()
     """The peers that are no nodes of this cluster. `resource` has only the others."""
+    connections: tuple[Net, ...] = ()
+    """DRBD 9's settings for each peer in this cluster. `net` has the weakest of them."""
 
     @property
     def by_linstor(self) -> bool:

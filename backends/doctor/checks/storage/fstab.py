@@ -17,27 +17,36 @@ from backends.model.impact import AT_RISK, NOW_UNKNOWN
 _CHECK = "fstab"
 _FIND = "findmnt --fstab -n -O nonoauto -o SOURCE,TARGET"
 """It also finds a device under its other names. It exits with 1 if there is no such entry."""
+_KERNEL_NAME = re.compile(r"/dev/(?!drbd)[^/]+")
+"""Such as /dev/sdb1, which may be a different disk on each node."""
 
 
-def _list_devices(context: CheckContext) -> Iterator[tuple[str, str, str]]:
-    """Yield resource, mount point and device of what only one node may mount."""
+def _list_devices(context: CheckContext, node: str) -> Iterator[tuple[str, str | None, str]]:
+    """Yield resource, mount point and device of what only one node may mount. Where the resource
+    can never run, its mount point and a kernel's name for its device may mean another disk."""
+    configuration = context.configuration
     for path, each in managed_mounts(context).items():
         device = re.sub(r"^(-U|--uuid) *", "UUID=", each.parameters.get("device", ""))
         device = re.sub(r"^(-L|--label) *", "LABEL=", device)
         is_device = re.match(r"/dev/|[A-Z]+=", device)
         if is_device and each.on_one_node and each.parameters.get("fstype") not in CLUSTERED:
-            yield each.id, path, device
+            needed = (each.id, *configuration.dependencies.colocated_with(each.id))
+            if not any(node in configuration.barred.get(name, ()) for name in needed):
+                yield each.id, path, device
+            elif not _KERNEL_NAME.fullmatch(device):
+                yield each.id, None, device
 
 
-def probes(context: CheckContext, _node: str) -> Iterator[Probe]:
-    for name, path, device in _list_devices(context):
-        script = f"{_FIND} -S {shlex.quote(device)} || {_FIND} -M {shlex.quote(path)}"
+def probes(context: CheckContext, node: str) -> Iterator[Probe]:
+    for name, path, device in _list_devices(context, node):
+        script = f"{_FIND} -S {shlex.quote(device)}"
+        script += f" || {_FIND} -M {shlex.quote(path)}" if path else ""
         yield Probe(f"{_CHECK} {name}", script, needs=("findmnt",))
 
 
 def judge(context: CheckContext) -> Iterator[Finding]:
     for node in filter(context.answered, context.nodes):
-        for name, _, device in _list_devices(context):
+        for name, _, device in _list_devices(context, node):
             output = context.output(node, f"{_CHECK} {name}")
             if output.ok and output.lines:
                 entry = " on ".join(output.lines[0].split(maxsplit=1))

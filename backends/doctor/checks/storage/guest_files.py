@@ -103,6 +103,7 @@ def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
         for each in its:
             where = storage.where(each.path, context.nodes)
             holders = [node for node, place in where.items() if place.exists]
+            holders = [node for node in holders if node in context.hosts(vm.id)] or holders
             home = find_last_node(context.cluster, vm) or next(iter(holders), "")
             if home not in holders and _may_be_unused(context):
                 where = storage.where(posixpath.dirname(each.path), context.nodes)

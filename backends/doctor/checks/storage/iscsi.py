@@ -116,7 +116,7 @@ def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
     if vms:
         yield from (
             replace(finding, concerns=finding.concerns or vms, code=Code.ISCSI)
-            for finding in _judge(context, storage)
+            for finding in _judge(context, storage, context.hosts_of(vms))
         )
 
 
@@ -166,9 +166,9 @@ def _sessions_down(context: CheckContext, storage: Storage, node: str) -> Iterat
         )
 
 
-def _judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
+def _judge(context: CheckContext, storage: Storage, hosts: tuple[str, ...]) -> Iterator[Finding]:
     sessions: dict[str, tuple[Session, ...]] = {}
-    for node in filter(context.answered, context.nodes):
+    for node in filter(context.answered, hosts):
         try:
             sessions[node] = parse_sessions(context.output(node, SESSIONS.name))
         except BadAnswer as error:

@@ -24,7 +24,7 @@ from backends.doctor.checks.storage import paths as path_info
 from backends.doctor.checks.storage.fixes import EMPTY_FIRST, FOR_ALL_LOCKS
 from backends.doctor.checks.storage.paths import Sharing
 from backends.doctor.context import CheckContext
-from backends.doctor.probes import unanswered
+from backends.doctor.probes import list_paths_between, unanswered
 from backends.model.errors import BadAnswer
 from backends.model.failures import cite
 from backends.model.findings import Doubt, Finding, Fix, MigrationPath, Probe, State, Topic
@@ -88,7 +88,7 @@ def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
 
 def judge(context: CheckContext) -> Iterator[Finding]:
     known = _settings_by_node(context)
-    for node in filter(context.answered, context.nodes):
+    for node in filter(context.answered, context.hosting):
         if node not in known:
             output = context.output(node, SETTINGS.name)
             yield unanswered(
@@ -136,7 +136,7 @@ def _places(context: CheckContext, node: str) -> dict[str, path_info.PathInfo]:
 
 def _settings_by_node(context: CheckContext) -> dict[str, Settings]:
     found = {}
-    for node in context.nodes:
+    for node in context.hosting:
         output = context.output(node, SETTINGS.name)
         if output.ok:
             try:
@@ -178,6 +178,7 @@ def _same(context: CheckContext, known: Mapping[str, Settings]) -> Iterator[Find
     )
     for node, settings in known.items():
         if settings.manager != usual:
+            others = (other for other, its in known.items() if its.manager != settings.manager)
             yield Finding(
                 Topic.LOCKING,
                 "manager",
@@ -186,12 +187,7 @@ def _same(context: CheckContext, known: Mapping[str, Settings]) -> Iterator[Find
                 why,
                 node,
                 fixes=(EMPTY_FIRST, *change, restart_of(context, node)),
-                paths=tuple(
-                    way
-                    for other, theirs in known.items()
-                    if theirs.manager != settings.manager
-                    for way in (MigrationPath(node, other), MigrationPath(other, node))
-                ),
+                paths=list_paths_between(node, others),
                 impact=UNPROTECTED,
             )
 
@@ -283,10 +279,18 @@ def _shared_directories(context: CheckContext, known: Mapping[str, Settings]) ->
                     seen,
                     doubt=Doubt.CANNOT_JUDGE,
                     impact=NOW_UNKNOWN,
+                    paths=tuple(way for node in there for way in _list_unshared(node, there)),
                 )
             elif how in (Sharing.LOCAL, Sharing.DIFFERENT):
                 for node in there:
-                    yield _bad_directory(node, f"{path} is {evidence}", path, UNPROTECTED)
+                    finding = _bad_directory(node, f"{path} is {evidence}", path, UNPROTECTED)
+                    yield replace(finding, paths=_list_unshared(node, there))
+
+
+def _list_unshared(node: str, there: Mapping[str, path_info.PathInfo]) -> tuple[MigrationPath, ...]:
+    """List the migrations between a node and those that may not see the same directory."""
+    how = {n: path_info.sharing({node: there[node], n: there[n]}, frozenset())[0] for n in there}
+    return list_paths_between(node, (n for n in how if n != node and how[n] is not Sharing.SHARED))
 
 
 def _is_unmounted(context: CheckContext, node: str, path: str) -> bool:

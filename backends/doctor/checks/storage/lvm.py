@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 import msgspec
 
 from backends.doctor.checks.storage.disks import Storage, may_use, paths
 from backends.doctor.checks.storage.kind import Kind, Question
 from backends.doctor.checks.storage.paths import own_file_system
-from backends.doctor.context import CheckContext
+from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import decode, unanswered
 from backends.model.distribution import Package, install_fixes
 from backends.model.errors import BadAnswer
@@ -132,6 +132,7 @@ def last_probes(context: CheckContext, _node: str) -> Iterator[Probe]:
         yield from _PROBES
 
 
+@cached_per_context
 def views(context: CheckContext) -> dict[str, View]:
     """By node. Nodes that gave no answer, or none that can be parsed, are left out."""
     found = {}
@@ -146,10 +147,10 @@ def views(context: CheckContext) -> dict[str, View]:
     return found
 
 
-def same_groups(context: CheckContext) -> frozenset[str]:
-    """The volume groups that have the same UUID on every node that has a group of that name."""
+def same_groups(context: CheckContext, nodes: Iterable[str] | None = None) -> frozenset[str]:
+    """The volume groups that have the same UUID on all of these nodes that have such a group."""
     uuids: dict[str, set[str]] = {}
-    for view in views(context).values():
+    for view in filter(None, map(views(context).get, nodes or context.nodes)):
         for group in (*view.groups.values(), *view.hidden.values()):
             uuids.setdefault(group.name, set()).add(group.uuid)
     return frozenset(name for name, known in uuids.items() if len(known) == 1 and "" not in known)

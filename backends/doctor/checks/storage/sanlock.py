@@ -11,6 +11,7 @@ from itertools import count
 from msgspec import Struct
 
 from backends.doctor.checks.storage.fixes import EMPTY_FIRST
+from backends.doctor.probes import list_paths_between
 from backends.model.daemons import MAIN_DAEMONS
 from backends.model.errors import BadAnswer
 from backends.model.failures import cite
@@ -216,12 +217,13 @@ def _judge_visibility(
                 if host_id == space.host_id or host_id not in seen[node][name]
             ]
             if strangers:
-                yield _wrong(
+                apart = _wrong(
                     node,
                     f"in lockspace {name} it does not see {', '.join(sorted(strangers))}",
                     "the nodes use different lease areas, so nothing is locked between them",
                     Fix((f"findmnt --target {shlex.quote(space.path)}",)),
                 )
+                yield replace(apart, paths=list_paths_between(node, strangers))
 
 
 def _blocks_migrations_to(finding: Finding) -> Finding:

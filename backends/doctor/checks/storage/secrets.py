@@ -102,7 +102,8 @@ def _differs(context: CheckContext, secret: str, *nodes: str) -> bool:
 def _compare(context: CheckContext, node: str, secret: str) -> Finding | None:
     """Compare with a node on which a guest uses the secret. Both values may be valid, as LUKS has
     several key slots, and overwriting one could lose the only good copy."""
-    vm = context.cluster.vm(next(iter(_users(context)[secret])))
+    users = (vm for vm in _users(context)[secret] if node in context.hosts(vm))
+    vm = context.cluster.vm(next(users, ""))
     if vm is None or vm.node is None or not _differs(context, secret, node, vm.node):
         return None
     return Finding(

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from backends.doctor import clones, probes
 from backends.doctor.checks.network.listener import SETTINGS, settings_of
-from backends.doctor.checks.storage import backing, disk_fixes, volumes
+from backends.doctor.checks.storage import backing, disk_fixes, lvm, volumes
 from backends.doctor.checks.storage import paths as places
 from backends.doctor.checks.storage.disks import Storage, find_volume, managed_mounts
 from backends.doctor.checks.storage.domain_disks import is_copied, is_the_same
@@ -123,7 +123,7 @@ def _judge_path(
     """Judge a file or block device. `where`: what its path is on each node. `judged`: nodes without
     a path, which already have a finding."""
     targets = [node for node in context.targets(vm.id) if node not in judged]
-    if context.others(vm.node or "") and not targets:
+    if not targets and (context.others(vm.node or "") or context.hosting != context.nodes):
         return  # No node is left to compare it with.
 
     faults = _find_faults(where)
@@ -205,6 +205,8 @@ def _compare_nodes(
         )
         return
 
+    if home.volume_groups and vm.id in context.barred:
+        storage = replace(storage, same_groups=lvm.same_groups(context, context.hosts(vm.id)))
     there, missing = _split_by_existence(where)
     how, evidence = places.sharing(there, storage.same_groups)
     if local_fstype and missing:
@@ -425,8 +427,8 @@ def _judge_cache_mode(
     place = storage.places.get(vm.node or "", {}).get(disk.path)
     if place is not None and place.mount is not None and place.mount.fstype in CLUSTERED:
         return
-    releases = {node: probes.qemu_release(context, node) for node in context.nodes}
-    for node in clones.list_stopped(context):
+    releases = {node: probes.qemu_release(context, node) for node in context.hosts(vm.id)}
+    for node in releases.keys() & clones.list_stopped(context).keys():
         if releases[node] is None:
             del releases[node]  # libvirt may be one of those clones.
     old = {node: each for node, each in releases.items() if each is None or each < DROPS_CACHE}

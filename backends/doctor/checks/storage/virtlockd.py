@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator, Mapping
 from msgspec import Struct
 
 from backends.doctor.checks.storage.fixes import EMPTY_FIRST, FOR_ALL_LOCKS
+from backends.doctor.probes import list_paths_between
 from backends.model.daemons import MAIN_DAEMONS
 from backends.model.findings import (
     Finding,
@@ -79,7 +80,9 @@ def judge(
             )
             fix = Fix(tuple(f'{key} = "{path}"' for key, path in first.directories), CONF)
             seen = f"its locks are in {named}"
-            problems.append(_finding(node, State.WRONG, seen, why, EMPTY_FIRST, fix, restart(node)))
+            finding = _finding(node, State.WRONG, seen, why, EMPTY_FIRST, fix, restart(node))
+            others = (other for other, theirs in settings.items() if theirs != conf)
+            problems.append(replace(finding, paths=list_paths_between(node, others)))
         seen = "virtlockd is listening"
         yield from problems or [Finding(Topic.LOCKING, "virtlockd", State.OK, seen, node=node)]
     if on_block and settings and not any(conf.directories for conf in settings.values()):

@@ -165,6 +165,12 @@ def test_a_forgotten_ban_on_the_storage_is_reported_and_a_sites_own_is_not():
     assert problems(cib(COMPLETE + ban.replace("cli-ban", "never"))) == []
 
 
+def test_a_ban_on_the_storage_is_not_forgotten_where_its_vms_cannot_run():
+    ban = '<rsc_location id="cli-ban-ms-on-bravo" rsc="ms" node="bravo" score="-INFINITY"/>'
+    never = '<rsc_location id="never" rsc="web" node="bravo" score="-INFINITY"/>'
+    assert problems(cib(COMPLETE + ban + never)) == []
+
+
 @pytest.mark.parametrize(("connection", "removed"), [("Connected", True), ("Connecting", False)])
 def test_the_fence_handlers_constraint_stays_until_the_replicas_are_in_sync(connection, removed):
     findings = problems(cib(COMPLETE + FENCED), connection)

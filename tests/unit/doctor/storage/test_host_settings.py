@@ -15,6 +15,8 @@ from backends.doctor.resources import Resource
 from backends.doctor.text import first_step
 from backends.model.findings import Finding, ProbeResult, Report, State, Topic
 from backends.model.impact import MIGRATION_FAILS
+from backends.model.replace import replace
+from backends.pacemaker.cib.dependencies import Dependencies
 from support.storage.cases import NODES, brief, context, disk, place, places
 
 FILE = "/srv/web.img"
@@ -76,6 +78,15 @@ def with_filesystem(answer=None, device="/dev/sdb", fstype="ext4", clone=None):
     return context(outputs if answer is not None else {}, others=[resource])
 
 
+def search(tmp_path, probe, entry):
+    (tmp_path / "fstab").write_text(f"/dev/root / ext4 defaults 0 1\n{entry} 0 0\n")
+    env = {**os.environ, "LIBMOUNT_FSTAB": str(tmp_path / "fstab")}
+    done = subprocess.run(
+        ["sh", "-c", probe.script], env=env, capture_output=True, text=True, check=False
+    )
+    return ProbeResult(done.returncode, done.stdout, done.stderr)
+
+
 @pytest.mark.skipif(not shutil.which("findmnt"), reason="needs findmnt")
 @pytest.mark.parametrize(
     ("device", "entry", "is_found"),
@@ -93,16 +104,42 @@ def with_filesystem(answer=None, device="/dev/sdb", fstype="ext4", clone=None):
 def test_a_node_must_not_boot_if_fstab_mounts_what_pacemaker_does(
     tmp_path, device, entry, is_found
 ):
-    (tmp_path / "fstab").write_text(f"/dev/root / ext4 defaults 0 1\n{entry} 0 0\n")
     (probe,) = fstab.probes(with_filesystem(device=device), "bravo")
-    env = {**os.environ, "LIBMOUNT_FSTAB": str(tmp_path / "fstab")}
-    done = subprocess.run(
-        ["sh", "-c", probe.script], env=env, capture_output=True, text=True, check=False
-    )
-    answer = ProbeResult(done.returncode, done.stdout, done.stderr)
+    answer = search(tmp_path, probe, entry)
     report = Report(tuple(fstab.judge(with_filesystem(answer, device))))
     assert len(report.findings) == len([*fstab.find_objections("bravo", report)]) == is_found
     assert not [*fstab.find_objections("alpha", report)]
+
+
+@pytest.mark.skipif(not shutil.which("findmnt"), reason="needs findmnt")
+@pytest.mark.parametrize("banned", ["images", "address"], ids=["itself", "what it follows"])
+@pytest.mark.parametrize(
+    ("device", "entry", "is_found"),
+    [
+        ("/dev/sdx1", "/dev/sdx1 /backup ext4 defaults", False),
+        ("/dev/nvme9n1p1", "/dev/nvme9n1p1 /srv/vm ext4 defaults", False),
+        ("UUID=12ab", "UUID=34cd /srv/vm ext4 defaults", False),
+        ("UUID=12ab", "UUID=12ab /backup ext4 defaults", True),
+        ("-L shop", "LABEL=shop /backup ext4 defaults", True),
+        ("/dev/disk/by-id/wwn-0x6001", "/dev/disk/by-id/wwn-0x6001 /mnt ext4 defaults", True),
+        ("/dev/mapper/shop", "/dev/mapper/shop /mnt ext4 defaults", True),
+        ("/dev/sdvg/shop", "/dev/sdvg/shop /mnt ext4 defaults", True),
+        ("/dev/drbd9", "/dev/drbd9 /mnt ext4 defaults", True),
+    ],
+)
+def test_on_a_banned_node_only_a_name_counts_that_is_the_same_everywhere(
+    tmp_path, banned, device, entry, is_found
+):
+    def ban(answer=None):
+        made = with_filesystem(answer, device)
+        follows = Dependencies(colocations={"images": {"address": False}})
+        barred = {banned: frozenset({"bravo"})}
+        changed = replace(made.configuration, barred=barred, dependencies=follows)
+        return replace(made, configuration=changed)
+
+    answers = [search(tmp_path, probe, entry) for probe in fstab.probes(ban(), "bravo")]
+    findings = fstab.judge(ban(next(iter(answers), ProbeResult())))
+    assert [each.node for each in findings] == (["bravo"] if is_found else [])
 
 
 @pytest.mark.parametrize(
