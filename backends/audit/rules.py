@@ -37,6 +37,8 @@ def _fates(
         action = planned.get(vm.id)
         if vm.node is None or vm.id in held:
             continue
+        if held and action is not None and action.is_blocked:
+            continue  # That may be due to the held VMs.
         if vm.node in loss.nodes:
             if not (_is_to_stop(vm) or (action is None and _has_left(cluster, vm, loss))):
                 yield _of_the_lost(cluster, vm, vm.node, loss, action)

@@ -30,6 +30,7 @@ from backends.model.cluster import (
     Phase,
 )
 from backends.model.plan import BLOCKED, Action, ActionKind
+from backends.model.record import Life, Record, Setting
 from backends.model.replace import replace
 from backends.model.resources import Resource
 from support.core.clusters import NODES, GiB, make_cluster, vm
@@ -51,6 +52,15 @@ def test_a_vm_that_the_scheduler_does_not_start_is_lost() -> None:
     assert fates(report) == {"web1": Fate.STARTED, "web2": Fate.LOST, "web3": Fate.LOST}
     assert report.vms[2].reason == "no quorum"
     assert not report.is_survived
+
+
+def test_what_is_blocked_while_an_operation_holds_another_vm_raises_no_alarm():
+    held = (Setting("maintenance", "TRUE", cause="web1"),)
+    hold = Record("web1", "1a", "root@desk", "1970-01-01T00:00:00Z", held, life=Life.RUNNING)
+    cluster = replace(make_cluster(vm("web1"), vm("mail1")), records=(hold,))
+    blocked = Action(ActionKind.MOVE, "mail1", "alpha", "bravo", f"{BLOCKED}unrunnable ip stop")
+    assert judge_loss(cluster, ALPHA, [blocked]).is_survived
+    assert not judge_loss(cluster, ALPHA, []).is_survived
 
 
 def test_a_vm_that_somebody_has_stopped_need_not_come_back() -> None:
