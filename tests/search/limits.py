@@ -2,21 +2,21 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 
 from search.calls import FAILED, Call
-from search.defaults import SLOW
 from search.settings import Configuration
 
 
-def has_arrived_before_mount(call: Call, traits: Sequence[str], before: Configuration) -> bool:
-    """Return whether `unstandby` failed because an order for a group does not delay a migration."""
-    is_slow = any(trait.startswith(f"{SLOW} mount ") for trait in traits)
-    if not is_slow or call.command.verb != "unstandby" or call.code != FAILED:
+def has_arrived_before_mount(call: Call, before: Configuration) -> bool:
+    """Return whether the end of a standby failed because an order for a group does not delay a
+    migration."""
+    if call.command.verb not in ("unstandby", "rolling-reboot") or call.code != FAILED:
         return False
     ordered = {each.resources[1] for each in before.constraints if " then=" in each.content}
     return any(
-        f"the migration of {vm} to {call.command.node} failed" in call.last_words
+        re.search(rf"migrate_to of {vm} failed on \w+: .Cannot access storage", call.last_words)
         for vm, group in before.groups.items()
         if group in ordered and vm not in ordered
     )

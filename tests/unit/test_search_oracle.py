@@ -123,16 +123,16 @@ def test_a_goal_holds_or_is_missed(command, reached, missed):
     assert any(find_unmet(Command(command), state(), missed))
 
 
-def test_only_a_vm_that_is_ordered_through_its_group_may_arrive_before_a_slow_mount():
-    def is_known(command="unstandby bravo", traits=("slow mount 6",), ordered=("shop",)):
+def test_only_a_vm_that_is_ordered_through_its_group_may_arrive_before_its_mount():
+    def is_known(command="unstandby bravo", error="Cannot access storage file", ordered=("shop",)):
         orders = "".join(f'<rsc_order id="{each}" first="fs" then="{each}"/>' for each in ordered)
         configuration = replace(state("alpha", orders).configuration, groups={"web1": "shop"})
-        failed = call(command, 1, stderr="vmferry: the migration of web1 to bravo failed")
-        return has_arrived_before_mount(failed, traits, configuration)
+        failed = call(command, 1, stderr=f'vmferry: migrate_to of web1 failed on alpha: "{error}"')
+        return has_arrived_before_mount(failed, configuration)
 
     assert is_known()
     assert not is_known(command="failback bravo")
-    assert not is_known(traits=())
+    assert not is_known(error="operation aborted")
     assert not is_known(ordered=("shop", "web1"))
 
 

@@ -32,7 +32,7 @@ def judge_forecast(
     for vm, each in fates.items():
         if vm not in record.vms or each["fate"] == "does not fit":
             continue  # Pacemaker starts a VM that does not fit, and anything may come of it.
-        target = None if each["fate"] in _DOWN else each["target"]
+        target = None if each["fate"] in _DOWN else each["target"] or each["node"]
         if target != places[vm] or (each["fate"] in (*_DOWN, *_REBOOTS)) != (vm in hit):
             real = f"{'went down' if vm in hit else 'kept running'} and is on {places[vm]}"
             found.append(f"foretells that {vm} {each['fate']} ({target}), but it {real}")
