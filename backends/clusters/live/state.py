@@ -58,7 +58,9 @@ def parse_state(
     cib = parse_cib(query.stdout, agents=agents, before=before.cib if before else None)
     _require_success(mon, where, "crm_mon")
     status = parse_status(mon.stdout)
-    version = cib_version(parse(answers.get("version", no_answer).stdout, "cibadmin"))
+    header = answers.get("version", no_answer)
+    _require_success(header, where, "cibadmin")  # It was asked first, perhaps before Pacemaker ran.
+    version = cib_version(parse(header.stdout, "cibadmin"))
     proven = version == cib.version
     cib = replace(cib, version=version)
     shell = parse_shell(answers.get("shells", no_answer).stdout.decode(errors="replace"))

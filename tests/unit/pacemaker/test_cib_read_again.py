@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from backends.backend import CommandResult
 from backends.clusters.live.state import PacemakerState, parse_state
-from backends.model.errors import VmferryError
+from backends.model.errors import ClusterStopped, VmferryError
 from backends.pacemaker.agents import KNOWN
 from backends.pacemaker.cib.parser import Cib, parse_cib
 from support.pacemaker.cibs import answer, cib, history, op, sample, vm
@@ -144,3 +144,13 @@ def test_a_vm_that_is_as_it_was_is_the_same_object_in_the_next_reading() -> None
         pairs = list(zip(again.cluster.vms, before.cluster.vms, strict=True))
         assert [now is old for now, old in pairs] == [now == old for now, old in pairs]
         assert 0 < sum(now is old for now, old in pairs) < len(pairs)
+
+
+def test_a_read_that_began_before_pacemaker_ran_counts_as_one_of_a_stopped_cluster():
+    answers = {
+        "version": CommandResult(102, b"", b"Could not connect to the CIB"),
+        "crm_mon": CommandResult(0, sample("crm_mon-before")),
+        "cibadmin": CommandResult(0, sample("cib-before")),
+    }
+    with pytest.raises(ClusterStopped):
+        parse_state("alpha", answers, KNOWN, None)
