@@ -20,7 +20,7 @@ REDACTED = "******"
 _A_TIME = r"[\w.-]{0,30}\s{0,9}[=:]\s{0,9}\d+\b"
 """In Corosync's configuration `token` is a time, and followed by this."""
 _WORD = (
-    rf"(?:pass(?:w|phrase)|secret|credential|token(?!{_A_TIME})|community|_kg\b"
+    rf"(?:pass(?:w|phrase)|secret|credential|token(?!{_A_TIME})|community|cookie|_kg\b"
     r"""|(?:api|private|auth|access)[_-]?key|(?<![a-z])(?:pass|pwd)(?=["'=]|\Z))"""
 )
 """Part of a name that stands for a secret. All repetitions in these patterns are bounded, because a
@@ -54,7 +54,10 @@ _SPELT = tuple(
         rf"""{_WORD}[\w.-]{{0,99}}'\]:\s{_CHANGED}""",
         rf"""{_CALL}\s{{1,9}}{_VALUE}""",
         *(rf"{_SNMP}(?-i:-{option})\s{{0,9}}{_VALUE}" for option in "AXc"),
-        *(rf"\bipmitool\s[^\n]{{0,999}}?\s(?-i:-{option})\s{{1,9}}{_VALUE}" for option in "ky"),
+        *(
+            rf"\bipmitool\s[^\n]{{0,999}}?(?<=\s)(?-i:-{option})\s{{1,9}}{_VALUE}"
+            for option in "ky"
+        ),
         r"""://[^\s/:\["']{0,99}:(?!\d{1,5}/)(?P<secret>[^\s@]{1,999}(?:@[^\s/@]{0,99}){0,9})@""",
         rf"\bcurl\s[^\n]{{0,999}}?(?:-u|--user)\s{{1,9}}[^\s:]{{1,99}}:{_VALUE}",
         rf"\buser(?:name)?=[^\s,%]{{1,99}}%{_VALUE}",
@@ -65,8 +68,8 @@ _SPELT = tuple(
 """How secrets appear in text that is not a complete document: in XML, settings, options, commands,
 logs and PEM files."""
 _SIGNS = (
-    *("pass", "pwd", "secret", "token", "credential", "community", "_kg", "://", "auth", "bearer"),
-    *("apikey", "api_key", "api-key", "private", "access", "user=", "username="),
+    *("pass", "pwd", "secret", "token", "credential", "community", "cookie", "_kg", "://", "auth"),
+    *("bearer", "apikey", "api_key", "api-key", "private", "access", "user=", "username="),
     *("fence_", "ipmitool", "snmp", "trap_options", "-a ", "curl"),
 )
 """A text without any of these contains nothing that `_SPELT` finds."""

@@ -45,6 +45,8 @@ def cib(**fence):
     [
         *((name, "{}") for name in ("community", "hexadecimal_kg", "trap_community", "auth_pass")),
         *((name, "{}") for name in ("token", "master-password", "access_key", "pwd", "has_token")),
+        ("erlang_cookie", "{}"),
+        ("ipmitool_path", "ipmitool -k {}"),
         ("password", "/{}"),
         ("passwd_script", "echo {}"),
         ("trap_options", "-A {} -l authPriv"),
