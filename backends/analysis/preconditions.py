@@ -170,9 +170,12 @@ def standby_unended(cluster: Cluster, node: Node) -> Unmet | None:
     )
 
 
-def ending_standby(node: Node) -> Command:
-    """The command that ends a standby. No attribute is left behind."""
-    return node_commands.delete_standby(node.name)
+def ending_standby(node: Node) -> tuple[Command, ...]:
+    """The commands that end a standby. No attribute is left behind."""
+    delete = node_commands.delete_standby(node.name)
+    if node.standby_until_reboot:
+        return node_commands.repeat_standby_until_reboot(node.name), delete
+    return (delete,)
 
 
 def why_unsupported(cluster: Cluster) -> str | None:

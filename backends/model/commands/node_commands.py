@@ -65,6 +65,15 @@ def standby(node: str, *, on: bool) -> Command:
     )
 
 
+def repeat_standby_until_reboot(node: str) -> Command:
+    """Tell the attribute daemon of a standby, since it deletes only what it knows. crmsh writes
+    such a standby straight into the CIB."""
+    return Command(
+        ("crm_standby", "--node", node, "--lifetime", "reboot", "--update", "on"),
+        f"tell the attribute daemon of the standby of {node}",
+    )
+
+
 def delete_standby(node: str) -> Command:
     """End a standby of either kind. One that lasts until a reboot overrides what `standby` sets."""
     return Command(

@@ -48,7 +48,7 @@ async def propose_unstandby(context: Context, node: str) -> Proposal[FormerVMs]:
     require_endable(cluster, node)
     if reason := why_reserved(require_node(cluster, node)):
         raise Refused(reason)
-    command = ending_standby(require_node(cluster, node))
+    commands = ending_standby(require_node(cluster, node))
     actions = await predict_end_of_standby(context.backend, node)
     returning = {action.resource for action in actions}
     former = await find_former_vms(context, node)
@@ -66,9 +66,9 @@ async def propose_unstandby(context: Context, node: str) -> Proposal[FormerVMs]:
         label="End standby",
         doing=f"taking {node} out of standby",
         work=Work(
-            commands=with_history_cleared([command], cluster, actions),
+            commands=with_history_cleared(commands, cluster, actions),
             actions=actions,
-            audited=PlannedMoves({}, (command,)),
+            audited=PlannedMoves({}, commands),
             version=cluster.version,
         ),
         traits=Traits(has_checklist=True),
@@ -92,9 +92,7 @@ async def _run(proposal: AnyProposal, run: Run) -> None:
 
 async def predict_end_of_standby(backend: Backend, node: str) -> tuple[Action, ...]:
     """Return what Pacemaker would do by itself after the end of the standby."""
-    return await predict_side_effects(
-        backend, [ending_standby(require_node(backend.cluster, node))]
-    )
+    return await predict_side_effects(backend, ending_standby(require_node(backend.cluster, node)))
 
 
 async def end_standby(run: Run, node: str, *, confirmed: Collection[str] = ()) -> None:
@@ -109,7 +107,7 @@ async def end_standby(run: Run, node: str, *, confirmed: Collection[str] = ()) -
     predicted = await predict_end_of_standby(backend, node)
     if stopped := _name_unconfirmed_stops(cluster, predicted, confirmed):
         raise Refused(f"Pacemaker would immediately restart {stopped}", where=node)
-    needed = with_history_cleared([ending_standby(require_node(cluster, node))], cluster, predicted)
+    needed = with_history_cleared(ending_standby(require_node(cluster, node)), cluster, predicted)
     await run.require_permission(needed)
     intent = UnstandbyIntent(node=node, confirmed=tuple(confirmed))
     with run.begin(intent) as part:
@@ -151,9 +149,9 @@ async def finish_end_standby(run: Run, intent: UnstandbyIntent) -> None:
     node = intent.node
 
     def list_commands(cluster: Cluster) -> list[Command]:
-        """Return the command that ends the node's standby, or none if that has ended."""
+        """Return the commands that end the node's standby, or none if that has ended."""
         known = cluster.node(node)
-        return [ending_standby(known)] if known is not None and known.standby else []
+        return [*ending_standby(known)] if known is not None and known.standby else []
 
     try:
         actions = await run.change(list_commands, Stage.MOVING)
@@ -165,6 +163,7 @@ async def finish_end_standby(run: Run, intent: UnstandbyIntent) -> None:
             fix="try again and review the new plan",
         ) from error
     if not await run.until(lambda now: not list_commands(now), within_s=NOTICED_WITHIN_S):
+        run.entry.close("its standby did not end")
         raise WorkflowFailed(
             f"it is still in standby {stretch(NOTICED_WITHIN_S):.0f} s after the command to end it",
             where=node,

@@ -102,6 +102,8 @@ def _apply_attribute_command(cib: etree._Element, command: Command) -> None:
     match command.argv:
         case ("crm_standby", "--node", node, "--update", value):
             _set_node_attribute(cib, node, "standby", value)
+        case ("crm_standby", "--node", _, "--lifetime", "reboot", "--update", "on"):
+            pass  # It only repeats what the CIB has.
         case ("crm_standby", "--node", node, "--delete"):
             _delete_standby(cib, node)
         case ("crm_attribute", "--node", node, "--name", name, "--update", value):

@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 
 from backends.analysis.moves.queue import ItemState
-from backends.clusters.simulated import SimulatedBackend
+from backends.backend import CommandResult
+from backends.clusters.simulated import SimulatedBackend, commands
 from backends.clusters.simulated.generator import remember_migration
 from backends.journal.store import Journal
 from backends.model.commands import constraint_commands, node_commands, resource_commands
@@ -394,6 +395,14 @@ async def test_ending_standby_is_refused_for_a_node_not_in_standby(
 ) -> None:
     assert isinstance(await failure_of(carry_out(end_standby, backend, "alpha", journal)), Refused)
     assert await find_failback(Context(backend, journal), "alpha") == {}
+
+
+async def test_a_standby_that_does_not_end_leaves_nothing_to_finish(backend, journal, monkeypatch):
+    backend.world.execute(("crm_standby", "--node", "bravo", "--update", "on"))
+    await until(lambda: in_standby(backend, "bravo") and not running_on(backend, "bravo"), "empty")
+    monkeypatch.setitem(commands._COMMANDS, "crm_standby", lambda *_: CommandResult(0))
+    error = await failure_of(carry_out(end_standby, backend, "bravo", journal))
+    assert "still in standby" in str(error) and unfinished(journal) == []
 
 
 async def cut_short_when(
