@@ -35,6 +35,7 @@ def _do(arguments: argparse.Namespace) -> None:
                 stacks=arguments.profile,
                 fleet=vms,
                 is_site=arguments.site,
+                remote=arguments.remote,
             )
             print(f"up: {' '.join(lab.nodes)}")
             print(f"ssh -F {lab.ssh_config} {lab.hosts[0]} (in the lab's network)")
@@ -101,6 +102,7 @@ def _parser() -> argparse.ArgumentParser:
     up.add_argument("nodes", type=int, nargs="?", default=3, help="2 to 5 (default: 3)")
     up.add_argument("--fleet", choices=fleet.FLEETS, help="many guests, instead of the usual five")
     up.add_argument("--site", action="store_true", help="the lab of the suite `days`")
+    up.add_argument("--remote", type=int, default=0, help="how many of them are remote nodes")
     up.add_argument("--guests", type=int, default=fleet.COUNT, help="the size of that fleet")
     commands.add_parser("down", help="take it down")
     commands.add_parser("status", help="nodes, memory, CPU, VMs")

@@ -111,7 +111,8 @@ class Cluster:
         """The sections of the configuration as text, to compare and to put back.
 
         Without what means nothing: an attribute that is removed leaves its empty set behind, and
-        `crm_resource --refresh` notes when it was used.
+        `crm_resource --refresh` notes when it was used. A remote node keeps the empty entry that
+        its first attribute has given it.
         """
         configuration = self.cib().find("./configuration")
         sections = [] if configuration is None else [s for s in configuration if len(s)]
@@ -120,6 +121,8 @@ class Cluster:
                 hollow = child.tag.endswith("_attributes") and len(child) == 0
                 if hollow or child.get("name") == "last-lrm-refresh":
                     parent.remove(child)
+        for section in sections:
+            section[:] = [each for each in section if len(each) or each.get("type") != "remote"]
         return {
             section.tag: ElementTree.canonicalize(ElementTree.tostring(section), strip_text=True)
             for section in sections

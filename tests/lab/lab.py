@@ -20,6 +20,7 @@ from lab.fleet import read_fleet, store_fleet
 from lab.guest import Guest
 from lab.node import Node
 from lab.profiles import Profile
+from lab.remote import read_remote_nodes
 from lab.stacks import NODES, STACKS, choose, install, list_vms, set_up
 from lab.system import LabError, T, call, wait, write
 from support.waiting import PATIENCE_S
@@ -72,19 +73,22 @@ class Lab:
         fleet: Sequence[VM] = (),
         *,
         is_site: bool = False,
+        remote: int = 0,
     ) -> Self:
         """Bring up a lab: all nodes online, every VM Started (its guest boots for 12 s more).
 
         With an `owner` (a process id) the lab goes down when that process ends. `release`: of all
         nodes, or of each ("bookworm,trixie,trixie"); see `releases.of_nodes`.
         `stacks`: see `lab.stacks`. `fleet`: guests of `lab.fleet`, instead of the usual ones.
-        `is_site`: see `lab.site`.
+        `is_site`: see `lab.site`. `remote`: how many of the nodes are remote nodes.
         Raises LabError where a lab is up already or does not come up.
         """
         if os.geteuid():
             raise LabError("the lab is made of namespaces and mounts: it needs root")
         if not 2 <= nodes <= len(cache.NODE_NAMES):
             raise LabError(f"a lab has 2 to {len(cache.NODE_NAMES)} nodes, not {nodes}")
+        if not 0 <= remote <= nodes - 2:
+            raise LabError("a lab has at least two nodes that are not remote")
         of = releases.of_nodes(release, nodes)
         stacks = choose(stacks)
         if stacks and set(of) != {releases.HOST}:
@@ -107,6 +111,7 @@ class Lab:
         try:
             lines = [f"{node} {release}\n" for node, release in lab.releases.items()]
             write(lab.base / "nodes.txt", "".join(lines))
+            write(lab.base / "remote.txt", " ".join(lab.nodes[nodes - remote :]))
             write(lab.known_hosts, seed.known_hosts(lab.nodes))
             config = seed.ssh_config(lab.nodes, lab.known_hosts, lab.user, is_site=is_site)
             write(lab.ssh_config, config)
@@ -215,6 +220,10 @@ class Lab:
     def hosts(self) -> tuple[str, ...]:
         """The names by which the operator reaches the nodes."""
         return tuple(map(site.alias, self.nodes)) if self.is_site else self.nodes
+
+    @property
+    def remote_nodes(self) -> tuple[str, ...]:
+        return read_remote_nodes(self.base)
 
     @property
     def is_enterprise(self) -> bool:
@@ -402,7 +411,7 @@ class Lab:
 
     def _has_all_members(self) -> bool:
         members = self.run(self.nodes[0], "corosync-cmapctl", "runtime.members", check=False)
-        return members.count("= joined") == len(self.nodes)
+        return members.count("= joined") == len(self.nodes) - len(self.remote_nodes)
 
     def _all_started(self) -> bool:
         return len(self.cluster.placement()) == len(self.vms)

@@ -14,6 +14,7 @@ from lab import cache, enterprise, files, seed
 from lab.cib import VM
 from lab.network import Network
 from lab.releases import Root
+from lab.remote import read_remote_nodes
 from lab.system import LabError, call, command_line, read_pid, spawn, wait
 from support.waiting import PATIENCE_S
 
@@ -72,8 +73,9 @@ class Node:
         for part in ("upper", "work", "root"):
             (self.directory / part).mkdir(parents=True)
         (self.directory / "lower").symlink_to(root.directory)
+        upper, remote_nodes = self.directory / "upper", read_remote_nodes(self.base)
         seed.fill_upper(
-            self.directory / "upper", self.name, nodes, root, stacks, fleet, is_site=is_site
+            upper, self.name, nodes, root, stacks, fleet, is_site=is_site, remote_nodes=remote_nodes
         )
 
     def boot(self, network: Network) -> None:

@@ -8,7 +8,7 @@ import uuid
 from collections.abc import Sequence
 from pathlib import Path
 
-from lab import cache, cib, enterprise, files, meminfo, pacemaker, site
+from lab import cache, cib, enterprise, files, meminfo, pacemaker, remote, site
 from lab.network import OPERATOR, address
 from lab.releases import Root
 from lab.stacks import STACKS, list_vms, twin
@@ -68,6 +68,7 @@ def fill_upper(
     fleet: Sequence[cib.VM],
     *,
     is_site: bool = False,
+    remote_nodes: Sequence[str] = (),
 ) -> None:
     """Write everything a node needs before it is booted for the first time."""
     for directory in OPAQUE:
@@ -76,7 +77,11 @@ def fill_upper(
     _identity(upper, node, nodes, is_site)
     _ssh(upper, node, nodes)
     _users(upper, root)
-    _cluster(upper, nodes, root, stacks, fleet, is_site)
+    _cluster(upper, nodes, remote_nodes, root, stacks, fleet, is_site)
+    if remote_nodes:
+        remote.add_key(upper, root)
+    if node in remote_nodes:
+        remote.make_remote(upper, root)
     if is_site:
         site.add_modprobe(upper)
     if fleet:
@@ -148,26 +153,29 @@ def _users(upper: Path, root: Root) -> None:
 def _cluster(
     upper: Path,
     nodes: Sequence[str],
+    remote_nodes: Sequence[str],
     root: Root,
     stacks: Sequence[str],
     fleet: Sequence[cib.VM],
     is_site: bool,
 ) -> None:
-    members = "".join(
+    members = [node for node in nodes if node not in remote_nodes]
+    nodelist = "".join(
         files.fill("corosync-node.conf", address=address(node), name=node, number=number)
-        for number, node in enumerate(nodes, 1)
+        for number, node in enumerate(members, 1)
     )
-    two_node = int(len(nodes) == 2)
+    two_node = int(len(members) == 2)
     token_ms = BUSY_TOKEN_MS if fleet or STACKS.keys() & stacks else TOKEN_MS
-    corosync = files.fill("corosync.conf", nodelist=members, two_node=two_node, token_ms=token_ms)
+    corosync = files.fill("corosync.conf", nodelist=nodelist, two_node=two_node, token_ms=token_ms)
     write(upper / "etc/corosync/corosync.conf", corosync)
     for tool in ("usr/sbin/fence_lab", "usr/sbin/reboot", "usr/local/bin/findmnt"):
         write(upper / tool, files.text(Path(tool).name), 0o755)
     seeded = upper / "var/lib/pacemaker/cib/cib.xml"
     if is_site:
-        write(seeded, site.cib_xml(nodes), 0o600)
+        text = site.cib_xml(nodes)
     else:
-        write(seeded, cib.cib_xml(nodes, fleet or list_vms(stacks), ipmi="ipmi" in stacks), 0o600)
+        text = cib.cib_xml(nodes, fleet or list_vms(stacks), ipmi="ipmi" in stacks)
+    write(seeded, remote.add_connections(text, remote_nodes), 0o600)
     for directory in CLUSTER_DIRECTORIES:
         (upper / directory).chmod(0o750)
     (upper / "var/log/pacemaker").chmod(0o770)

@@ -89,7 +89,8 @@ def do_by_hand(lab: Lab, step: str, state: Observation, is_idle: Callable[[], bo
     match step.split()[1:]:
         case ["pcs" | "crm", *_] as words:
             limit = ("timeout", f"{PATIENCE_S:.0f}")
-            lab.run(lab.nodes[-1], "env", "HOME=/root", *limit, *words, check=False)
+            member = lab.nodes[-1 - len(lab.remote_nodes)]
+            lab.run(member, "env", "HOME=/root", *limit, *words, check=False)
         case ["fail", vm, node]:
             lab.run(node, "crm_resource", "--fail", "--resource", vm, "--node", node, check=False)
         case ["standby", node]:
@@ -110,6 +111,8 @@ def do_by_hand(lab: Lab, step: str, state: Observation, is_idle: Callable[[], bo
                 for source in set(state.processes.get(vm, ())) - {node}:
                     uri = f"qemu+tcp://{node}/system"
                     lab.run(source, "virsh", "migrate", "--live", "--unsafe", lab.domains[vm], uri)
+        case ["restart-pacemaker", _] if lab.remote_nodes and _is_paused(state):
+            pass  # An unmanaged connection would break, and Pacemaker would fence its node.
         case ["restart-pacemaker", node]:
             lab.stop_pacemaker(node)
             time.sleep(_ABSENT_S)
@@ -120,6 +123,8 @@ def do_by_hand(lab: Lab, step: str, state: Observation, is_idle: Callable[[], bo
             lab.wait(lambda: node in power.list_fenced(lab)[fenced:], PATIENCE_S, "its fencing")
         case ["boot", node]:
             lab.start(node)
+            if node in lab.remote_nodes:  # The members have given it up.
+                lab.cluster.ask("crm_resource", "--cleanup", "--resource", node)
             lab.wait_online()
         case ["disconnect"]:
             for node in lab.nodes:
@@ -132,11 +137,15 @@ def do_by_hand(lab: Lab, step: str, state: Observation, is_idle: Callable[[], bo
     return False
 
 
+def _is_paused(state: Observation) -> bool:
+    return bool(state.configuration.owners("maintenance-mode"))
+
+
 def is_unwise(step: str, state: Observation) -> bool:
     """Return whether the colleague knows better, since Pacemaker would never finish the step."""
     configuration = state.configuration
     unmanaged = (*configuration.owners("maintenance"), *configuration.owners("is-managed", "false"))
-    is_paused = bool(configuration.owners("maintenance-mode"))
+    is_paused = _is_paused(state)
     match step.split()[1:]:
         case ["restart-pacemaker", _]:
             return bool(unmanaged) and not is_paused  # Its shutdown would be blocked.

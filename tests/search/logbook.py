@@ -20,6 +20,8 @@ from support.statements.record import Cause, Fact, Kind, Outage, Record
 EVERY_S = 0.2
 _RESULT = re.compile(r"Result of (\w+) operation for (\S+) on (\w+): (\w+)")
 _JOINED = re.compile(r"State transition \w+ -> (S_NOT_DC|S_POLICY_ENGINE)")
+_CONNECTED = re.compile(r":0C31 \S+ 01 ")
+"""An established connection to Pacemaker Remote's port, in /proc/net/tcp."""
 
 Key = tuple[Kind, str | None, str | None]
 """The kind of a fact, its VM and its node."""
@@ -137,10 +139,20 @@ class Logbook:
                 yield Kind.LIBVIRT_DOWN, None, node
             if not self._find_process(node, "run/pacemakerd.pid"):
                 self._joined.discard(node)
-            if node not in self._joined:
+            if node not in self._joined and not self._is_connected(node):
                 yield Kind.PACEMAKER_DOWN, None, node
-        if 2 * len(powered) < len(nodes):  # Either of two nodes has quorum.
+        members = {*nodes} - {*self._lab.remote_nodes}
+        if 2 * len(members.intersection(powered)) < len(members):  # Either of two has quorum.
             yield Kind.NO_QUORUM, None, None
+
+    def _is_connected(self, node: str) -> bool:
+        """Return whether a member has a connection to this remote node."""
+        if node not in self._lab.remote_nodes:
+            return False
+        with suppress(OSError, LabError):
+            tables = (self._lab.members[node].root / "proc/1/net").glob("tcp*")
+            return any(_CONNECTED.search(each.read_text()) for each in tables)
+        return False
 
     def _read_logs(self) -> None:
         for node, member in self._lab.members.items():
@@ -151,10 +163,10 @@ class Logbook:
             text = new.decode(errors="replace")
             if _JOINED.search(text):
                 self._joined.add(node)
-            for task, vm, _, result in _RESULT.findall(text):
+            for task, vm, where, result in _RESULT.findall(text):
                 if task != "probe" and result.lower() not in ("ok", "cancelled"):
                     is_copy = task.startswith("migrate_")
-                    self.note(Kind.MIGRATION_FAILED if is_copy else Kind.FAILED, vm, node)
+                    self.note(Kind.MIGRATION_FAILED if is_copy else Kind.FAILED, vm, where)
 
     def _read_configuration(self) -> None:
         """Each node writes the configuration to its disk after every change."""

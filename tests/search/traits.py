@@ -12,6 +12,8 @@ from lab.cib import CLONE
 from search.defaults import DEFAULT, FAST_DAMPEN_S, SLOW, draw_defaults, restore_default
 
 SITE = "site"
+REMOTE = "remote"
+"""`remote NODE`: the last node is a Pacemaker Remote node."""
 """The lab is that of `lab.site`. Its bans and homes give way to those that are drawn."""
 SINGLE_VMS = tuple(vm.name for vm in site.VMS if not vm.group)
 _LIFETIMES = {"running": "2099-01-01 00:00:00 +00:00", "expired": "2021-03-04 10:00:00 +00:00"}
@@ -55,6 +57,8 @@ def draw_traits(random: Random, nodes: Sequence[str]) -> list[str]:
     homes = random.choice((0.0, 0.5, 0.9, 0.9))
     chances |= {f"home {name}{lifetime()}": homes for name in placed}
     chances[f"{random.choice(('standby', 'maintenance'))} {random.choice(nodes)}"] = 0.3
+    if len(nodes) > 2:
+        chances = {f"{REMOTE} {nodes[-1]}": 0.3} | chances
     traits = [SITE, *(trait for trait, chance in chances.items() if random.random() < chance)]
     return [*traits, *draw_defaults(random, traits)]
 
@@ -123,6 +127,8 @@ def _add_trait(configuration: Element, trait: str) -> None:
         case ["site"]:
             constraints = configuration.find("constraints")
             constraints[:] = [each for each in constraints if not each.get("id").startswith("cli-")]
+        case ["remote", node]:  # The lab has its connection. Other traits need its entry.
+            add("nodes", f'<node id="{node}" uname="{node}" type="remote"/>')
         case ["ban", name, node, *lifetime]:
             _add_cli_constraint(configuration, "ban", name, node, *lifetime)
         case ["rule", name, node, score]:

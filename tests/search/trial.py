@@ -47,6 +47,7 @@ from search.steps import (
     draw_steps,
 )
 from search.traits import (
+    REMOTE,
     SITE,
     configure,
     configure_late,
@@ -162,7 +163,8 @@ def shorten(fault: Fault, program: Path) -> Fault:
 @contextmanager
 def _begin(script: Script, program: Path, with_witness: bool = True) -> Iterator[_Trial]:
     base, is_site = f"search-{os.getpid()}", SITE in script.traits
-    with Lab.up(script.nodes, base=base, owner=os.getpid(), is_site=is_site) as lab:
+    remote = sum(trait.startswith(REMOTE) for trait in script.traits)
+    with Lab.up(script.nodes, base=base, owner=os.getpid(), is_site=is_site, remote=remote) as lab:
         lab.enter_network()
         lab.wait_guests()
         prepare_nodes(lab, script.traits)
@@ -413,6 +415,7 @@ class _Trial:
             consent |= warned
         is_continued = calls[-1].command.has("--continue")
         unfinished = _find_last_try(calls).code != 0 and not is_continued
+        unfinished |= any(has_arrived_before_mount(each, before.configuration) for each in calls)
         # A colleague's move or `clear` has its own purpose; one that was advised has none.
         commands = [main.command, *(each.command for each in calls[1:2] if " & " in step)]
         verdicts = [
@@ -434,6 +437,8 @@ class _Trial:
         command = call.command
         if " & " in step:
             return  # The colleague may have undone it.
+        if any(has_arrived_before_mount(each, before.configuration) for each in calls):
+            return
         earlier = {"undo": self._undone_to, "start-cluster": self._started_to}.get(command.verb)
         if call.code == 0 and not command.has("--pause"):
             unmet = find_unmet(command, earlier or before, after)
@@ -446,8 +451,6 @@ class _Trial:
         is_disturbed = call.failed_copy if step.startswith(FAILING) else step.startswith(MISHAPS)
         if is_disturbed and call.code != REFUSED and not (call.failed_copy and call.code == 0):
             return  # Neither refused before the mishap, nor a success in spite of a failed copy.
-        if has_arrived_before_mount(call, self.result.script.traits, before.configuration):
-            return
         if len(calls) == 1 and not before.misplaced:
             yield from (f"plan: {each}" for each in find_broken_plan(call, before, after))
         if call.code and (way := find_bare_way(lab, command, after)):

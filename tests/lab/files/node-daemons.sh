@@ -24,7 +24,11 @@ start_libvirtd() {
   pidof libvirtd >/dev/null && return
   setsid /usr/sbin/libvirtd -d -l -f /etc/libvirt/libvirtd.conf -p /run/libvirtd.pid >>/var/log/libvirtd.out 2>&1
 }
+is_remote() {
+  [ -e /usr/sbin/pacemaker-remoted ]
+}
 start_corosync() {
+  is_remote && return
   pidof corosync >/dev/null || /usr/sbin/corosync >>/var/log/corosync.out 2>&1
   if grep -q 'model: net' /etc/corosync/corosync.conf && ! pidof corosync-qdevice >/dev/null; then
     mkdir -p /run/corosync-qdevice
@@ -33,9 +37,11 @@ start_corosync() {
 }
 start_cluster() {
   start_corosync
-  pidof pacemakerd >/dev/null && return
+  program=pacemakerd
+  is_remote && program=pacemaker-remoted
+  pidof $program >/dev/null && return
   PCMK_logfile=/var/log/pacemaker/pacemaker.log PCMK_logfacility=none \
-    setsid /usr/sbin/pacemakerd >>/var/log/pacemakerd.out 2>&1 &
+    setsid /usr/sbin/$program >>/var/log/pacemakerd.out 2>&1 &
   echo $! >/run/pacemakerd.pid
 }
 set -e
