@@ -41,3 +41,18 @@ def test_a_hung_mount_stops_neither_the_board_nor_check():
             board.type("q")
             assert board.end() == 0
         rack.alpha.run(BACK_TO_NFS)
+
+
+def test_why_names_what_apparmor_has_denied_on_the_target():
+    rule = "/etc/apparmor.d/abstractions/libvirt-qemu.d/site"
+    with start("nfs") as rack, guest_survives(rack, ends_on=rack.bravo):
+        assert "(enforce)" in rack.alpha.run(
+            "cat /proc/$(cat /run/libvirt/qemu/web.pid)/attr/current"
+        )
+        rack.bravo.run(f"mkdir -p $(dirname {rule}); echo 'audit deny /srv/vms/* rwk,' >{rule}")
+        assert vmferry(rack, "move", "web", "bravo", "--yes") == 1
+        why = output(rack, "why", "web")
+        assert "AppArmor denied 'open' on /srv/vms/web.img" in why, why
+        assert "/etc/apparmor.d on bravo" in why, why
+        rack.bravo.run(f"rm {rule}")
+        assert vmferry(rack, "move", "web", "bravo", "--yes") == 0

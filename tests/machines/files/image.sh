@@ -43,7 +43,6 @@ for unit in pacemaker corosync sbd logd dlm lvmlockd lvmlocks sanlock wdmd o2cb 
 done
 rm -f root/etc/systemd/system/timers.target.wants/* root/etc/update-motd.d/*
 install -D /dev/null root/var/lib/systemd/linger/root
-echo 'security_driver = "none"' >>root/etc/libvirt/qemu.conf
 sed -i 's/usage-count yes/usage-count no/' root/etc/drbd.d/global_common.conf
 touch root/etc/.updated root/var/.updated
 
