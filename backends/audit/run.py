@@ -34,7 +34,7 @@ from backends.model.audit import (
     Responses,
     VMFate,
 )
-from backends.model.cluster import Cluster, NodeKind, NodeState
+from backends.model.cluster import Cluster, NodeState
 from backends.model.errors import Refused, VmferryError
 from backends.model.findings import Report
 from backends.model.plan import Action
@@ -157,7 +157,7 @@ async def _judge(
 def _why_second_loss_is_fatal(
     cluster: Cluster, survey: Survey, loss: Loss, response: Sequence[Action]
 ) -> str | None:
-    nodes = [n for n in find_fenced_next(cluster, loss, response) if n in survey.ids]
+    nodes = [n for n in find_fenced_next(cluster, loss, response) if n in survey.nodes]
     if not nodes:
         return None
     why = survey.why_others_stop(survey.lose(*loss.nodes, *nodes))
@@ -186,9 +186,6 @@ def _caveats(cluster: Cluster, survey: Survey, reports: Sequence[LossReport]) ->
             unconfirmed.append(str(loss))
     if unconfirmed:
         yield f"the fencer has not confirmed that it can fence {all_of(unconfirmed)}"
-    hosts = {vm.node for vm in cluster.vms}
-    if remote := [n.name for n in cluster.nodes if n.kind is NodeKind.REMOTE and n.name in hosts]:
-        yield f"the loss of remote nodes was not simulated: {all_of(remote)}"
 
 
 async def with_authors(backend: Backend, found: Audit) -> Audit:
@@ -220,8 +217,8 @@ def _dated(report: LossReport, origins: Mapping[str, Entry | None]) -> LossRepor
 
 
 def _losses(survey: Survey, at_most: int) -> list[Loss]:
-    counts = range(1, min(at_most + 1, len(survey.ids)))
-    return [survey.lose(*nodes) for count in counts for nodes in combinations(survey.ids, count)]
+    counts = range(1, min(at_most + 1, len(survey.nodes)))
+    return [survey.lose(*nodes) for count in counts for nodes in combinations(survey.nodes, count)]
 
 
 def _has_dates(cluster: Cluster, cib: bytes) -> bool:

@@ -12,7 +12,7 @@ from backends.aio.threads import run_in_thread
 from backends.analysis.fencing import members
 from backends.backend import Backend
 from backends.model.audit import FenceDevice, FenceSetup, Loss
-from backends.model.cluster import Cluster, NodeKind
+from backends.model.cluster import LOST, Cluster, NodeKind
 from backends.model.findings import NO_ANSWER, Facts, Probe
 from backends.model.replace import replace
 from backends.model.text import all_of, with_reason
@@ -33,9 +33,17 @@ class Survey(Struct, frozen=True):
     doubts: tuple[str, ...]
     late: tuple[str, ...]
     """The answers about quorum and SBD that are missing for now."""
+    remote: tuple[str, ...] = ()
+    """The remote nodes that are online. They have no vote."""
+
+    @property
+    def nodes(self) -> tuple[str, ...]:
+        return (*self.ids, *self.remote)
 
     def lose(self, *nodes: str) -> Loss:
-        return Loss(nodes, self.votes.suffice_without([self.ids[name] for name in nodes]))
+        voters = [self.ids[name] for name in nodes if name in self.ids]
+        remote = tuple(name for name in nodes if name in self.remote)
+        return Loss(nodes, self.votes.suffice_without(voters), remote)
 
     def why_others_stop(self, loss: Loss) -> str | None:
         """Why the guests of the other nodes end too, even if these leave in good order."""
@@ -44,7 +52,7 @@ class Survey(Struct, frozen=True):
             voteless = [name for name in survivors if self.ids[name] in self.votes.without_device]
             why = f", as the quorum device gives {all_of(voteless)} no vote" if voteless else ""
             return f"the cluster would have no quorum without {loss}{why}"
-        for name in survivors if self.votes.two_node else ():
+        for name in survivors if self.votes.two_node and len(survivors) < len(self.ids) else ():
             if name in self.sbd and (reason := self.sbd[name].why_reset_alone):
                 return with_reason(f"the watchdog would reset {name} if {loss} failed", reason)
         return None
@@ -60,7 +68,7 @@ async def survey_nodes(backend: Backend, cluster: Cluster) -> Survey:
     for name in names if has_sbd else ():
         probes[name].add(SBD)
     for device in setup.devices:
-        for target, user in _questions(device, names):
+        for target, user in _questions(device, cluster):
             probes[user].add(_list_devices(target))
     facts = await backend.examine({name: tuple(each) for name, each in probes.items()})
     late = tuple(
@@ -88,9 +96,14 @@ def _list_devices(target: str) -> Probe:
     return Probe.of(f"fencers of {target}", "stonith_admin", "--list", target)
 
 
-def _questions(device: FenceDevice, names: tuple[str, ...]) -> Iterator[tuple[str, str]]:
+def _list_remote(cluster: Cluster) -> tuple[str, ...]:
+    return tuple(n.name for n in cluster.nodes if n.kind is NodeKind.REMOTE and n.state not in LOST)
+
+
+def _questions(device: FenceDevice, cluster: Cluster) -> Iterator[tuple[str, str]]:
     """Each target, and a node whose fencer knows whether this device reaches it."""
-    for target in names if device.targets is None else ():
+    names = members(cluster)
+    for target in (*names, *_list_remote(cluster)) if device.targets is None else ():
         if users := [name for name in names if name != target and name in device.users]:
             yield target, users[0]
 
@@ -116,23 +129,24 @@ def _read_survey(
     sbd = {name: state for name, each in answers.items() if (state := parse_sbd(each, agents))}
     if unchecked := [name for name in answers if name not in sbd or sbd[name].unchecked]:
         doubts.append(f"whether SBD can read its disks on {all_of(unchecked)}")
-    devices = tuple(_with_answers(device, names, facts, sbd) for device in setup.devices)
-    return Survey(ids, votes, replace(setup, devices=devices), sbd, tuple(doubts), late)
+    devices = tuple(_with_answers(device, cluster, facts, sbd) for device in setup.devices)
+    fencing = replace(setup, devices=devices)
+    return Survey(ids, votes, fencing, sbd, tuple(doubts), late, _list_remote(cluster))
 
 
 def _with_answers(
-    device: FenceDevice, names: tuple[str, ...], facts: Mapping[str, Facts], sbd: Mapping[str, Sbd]
+    device: FenceDevice, cluster: Cluster, facts: Mapping[str, Facts], sbd: Mapping[str, Sbd]
 ) -> FenceDevice:
     """The device with the targets that the fencer names, and only the users that reach it."""
     confirmed, denied = set(), set()
-    for target, user in _questions(device, names):
+    for target, user in _questions(device, cluster):
         answer = facts[user].outputs.get(_list_devices(target).name, NO_ANSWER)
         if answer.ok and device.id in {line.strip().partition(":")[0] for line in answer.lines}:
             confirmed.add(target)
         elif answer.ok and _DEVICE_COUNT.search(f"{answer.stdout}\n{answer.stderr}"):
             denied.add(target)
     if device.targets is None:
-        targets = frozenset(names) - denied
+        targets = frozenset((*members(cluster), *_list_remote(cluster))) - denied
         device = replace(device, targets=targets, unconfirmed=targets - confirmed)
     if is_sbd(device.agent):
         cut_off = {name for name, each in sbd.items() if each.dead and not each.has_disk_majority}

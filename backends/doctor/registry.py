@@ -37,6 +37,7 @@ from backends.doctor.checks.resource import (
     monitor,
     on_fail,
     parameters,
+    remote,
     shutdown,
     timeouts,
 )
@@ -54,6 +55,7 @@ CHECKS = (
     membership.CHECK,
     cluster.CHECK,
     fencing.CHECK,
+    remote.CHECK,
     config.CHECK,
     alternatives.CHECK,
     constraints.CHECK,

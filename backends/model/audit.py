@@ -18,6 +18,8 @@ class Loss(Struct, frozen=True):
 
     nodes: tuple[str, ...]
     quorum: bool = True
+    remote: tuple[str, ...] = ()
+    """Those of the nodes that are remote nodes."""
 
     def __str__(self) -> str:
         return all_of(self.nodes)

@@ -52,6 +52,11 @@ class Resource(Struct, frozen=True):
     def is_fence_device(self) -> bool:
         return self.agent.startswith("stonith:")
 
+    @property
+    def is_connection(self) -> bool:
+        """Whether it connects the cluster to the remote node of the same name."""
+        return self.agent == "ocf:pacemaker:remote"
+
 
 class FailCount(Struct, frozen=True):
     """How often a resource has failed on a node since the last cleanup."""

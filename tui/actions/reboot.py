@@ -25,7 +25,7 @@ from backends.operations.workflows.reboot.examination import Examination, find_p
 from backends.operations.workflows.reboot.journal import find_unfinished_reboot, read_reboot
 from backends.operations.workflows.reboot.outdated import find_outdated_nodes
 from backends.operations.workflows.reboot.plan import Turn, order_turns
-from backends.operations.workflows.reboot.preconditions import list_members
+from backends.operations.workflows.reboot.preconditions import list_rebootable
 from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
 from backends.operations.workflows.reboot.proposal import (
     find_failed_update,
@@ -82,7 +82,7 @@ class _Draft:
 
     def list_node_switches(self, cluster: Cluster, turns: Sequence[Turn]) -> Iterator[Switch]:
         planned, chosen = {turn.node for turn in turns}, self.chosen_nodes(cluster)
-        nodes = order_turns(cluster, list_members(cluster), self.own_node)
+        nodes = order_turns(cluster, list_rebootable(cluster), self.own_node)
         for node, key in zip(nodes, chain("123456789", repeat("")), strict=False):
             switch = self.nodes.switch(node, key, self.needing.get(node, ""))
             if node in chosen and node not in planned:  # unchosen, it would hide what it needs
@@ -101,7 +101,7 @@ class _Draft:
         yield self.options.switch(Pause.AFTER, "e", "pause after rebooting")
         update = self.options.switch("update", "u", "run an update command")
         yield update if update.on else replace(update, ask=ask_update)
-        if 0 < len(self.needing) < len(list_members(cluster)):
+        if 0 < len(self.needing) < len(list_rebootable(cluster)):
             yield self.options.switch("outdated", "n", "only outdated nodes")
         if not self.is_protected and protections(cluster.vms):
             yield self.options.switch("protect", "b", "protect with on-fail=block")
@@ -117,7 +117,7 @@ class _Draft:
         return replace(switch, turn=turn)
 
     def chosen_nodes(self, cluster: Cluster) -> list[str]:
-        nodes = self.needing if "outdated" in self.options else list_members(cluster)
+        nodes = self.needing if "outdated" in self.options else list_rebootable(cluster)
         return [node for node in nodes if node in self.nodes]
 
 
@@ -164,7 +164,7 @@ class RollingRebootAction:
                 self._make,
                 _Draft(
                     new_mark(),
-                    Choices(*nodes or list_members(runner.backend.cluster)),
+                    Choices(*nodes or list_rebootable(runner.backend.cluster)),
                     runner.policy.protect,
                     PlanEditor(runner, self._on_fixed),
                     Choices("update") if self._reboot.update else Choices(),
@@ -184,7 +184,7 @@ class RollingRebootAction:
         ask_update = partial(self._ask_update, draft.options, self._reboot.update)
         if not (nodes := draft.chosen_nodes(backend.cluster)):
             switches = tuple(draft.list_node_switches(backend.cluster, ()))
-            rows = tuple(NodeRow(node, "") for node in list_members(backend.cluster))
+            rows = tuple(NodeRow(node, "") for node in list_rebootable(backend.cluster))
             table = Table(Content(), overview=Overview(nodes=rows))
             switches += tuple(draft.list_options(backend.cluster, (), ask_update))
             return Confirmation((plain("Choose at least one node."), table), switches=switches)

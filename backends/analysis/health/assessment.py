@@ -28,6 +28,7 @@ from backends.analysis.health.causes import (
     steps_for_failure,
     why_down,
     why_lost,
+    why_offline,
     why_starting,
 )
 from backends.analysis.health.holds import judge_holds
@@ -85,7 +86,7 @@ from backends.model.findings import TROUBLE, Code, Finding, Report, State
 from backends.model.impact import Now, Stop
 from backends.model.record import Life
 from backends.model.replace import replace
-from backends.model.text import all_of, moment_text, with_label
+from backends.model.text import all_of, moment_text, with_label, with_reason
 
 _Problems = tuple[Problem, ...]
 _FULL_PERCENT = 97
@@ -326,17 +327,15 @@ def _unclean(cluster: Cluster, name: str, error: str | None) -> Problem:
 def _judge_offline(cluster: Cluster, name: str) -> Problem:
     fenced = [e.at for e in cluster.fencing if e.node == name and e.status == "success" and e.at]
     when = moment_text(max(fenced), cluster.taken_at) if fenced else ""
+    cause = why_offline(cluster, name)
     return Problem(
         Grade.ERROR,
         ProblemKind.NODE,
-        f"{name} is offline",
+        with_reason(f"{name} is offline", cause.reason),
         node=name,
-        fault=fault_of_lost(cluster, name),
+        fault=cause.fault,
         meaning=when and f"it was last fenced at {when}",
-        steps=(
-            Step("find out why it left the cluster", f"vmferry why {name}"),
-            Step(f"if {name} does not rejoin by itself, power it on and start Pacemaker there"),
-        ),
+        steps=cause.steps,
     )
 
 

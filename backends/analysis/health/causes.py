@@ -11,6 +11,12 @@ from backends.analysis.constraints import list_bans_in_force, with_left_bans
 from backends.analysis.health.lifting import advise_on_bans
 from backends.analysis.health.problems import Step
 from backends.analysis.remedies import fix_for
+from backends.analysis.remote import (
+    find_connection,
+    is_connection_disabled,
+    list_failed_connects,
+    name_daemon,
+)
 from backends.analysis.states import SILENT, node_state_text
 from backends.model.cluster import (
     VM,
@@ -80,7 +86,27 @@ def failure_text(failure: Failure, errors: Errors) -> str:
 
 def fault_of_failure(cluster: Cluster, failure: Failure) -> str:
     """Return the fault under which the consequences of a failed operation are grouped."""
+    if find_connection(cluster, failure.resource):
+        return f"node {failure.resource}"
     return f"{'VM' if cluster.vm(failure.resource) else 'resource'} {failure.resource}"
+
+
+def why_offline(cluster: Cluster, name: str) -> Cause:
+    """Say what keeps a node offline, if the cluster knows that, and how to bring it back."""
+    fault, quoted = fault_of_lost(cluster, name), shlex.quote(name)
+    boot = f"power it on and start {name_daemon(cluster, name)} there"
+    if is_connection_disabled(cluster, name):
+        enable = Step("once Pacemaker Remote runs there, connect it", f"vmferry start {quoted}")
+        return Cause(fault, "its connection is disabled", (enable,))
+    if failed := list_failed_connects(cluster, name):
+        members = all_of(sorted({each.node for each in failed}))
+        retry = Step("once Pacemaker Remote runs there, connect again", f"vmferry cleanup {quoted}")
+        return Cause(fault, f"the start of its connection failed on {members}", (retry,))
+    steps = (
+        Step("find out why it left the cluster", f"vmferry why {name}"),
+        Step(f"if {name} does not rejoin by itself, {boot}"),
+    )
+    return Cause(fault, "", steps)
 
 
 def why_lost(cluster: Cluster, node: str) -> Cause:

@@ -55,8 +55,11 @@ def list_hosts(cluster: Cluster) -> list[Node]:
 
 
 def list_services(cluster: Cluster) -> list[Resource]:
+    """Return what a shutdown stops besides the VMs: not fence devices, nor the connections to
+    remote nodes."""
     kinds = (ResourceKind.PRIMITIVE, ResourceKind.BUNDLE)
-    return [each for each in cluster.resources if each.kind in kinds and not each.is_fence_device]
+    services = (each for each in cluster.resources if each.kind in kinds)
+    return [each for each in services if not each.is_fence_device and not each.is_connection]
 
 
 def list_marked_vms(cluster: Cluster) -> list[VM]:

@@ -32,6 +32,13 @@ def systemctl(node: str, verb: str, *units: str) -> Command:
     return Command(("systemctl", verb, *units), f"{verb} {' and '.join(units)} on {node}", node)
 
 
+def edit_saved_cib(node: str, command: Command) -> Command:
+    """Apply a command to the CIB on the disk of a node where Pacemaker does not run."""
+    script = 'CIB_file=/var/lib/pacemaker/cib/cib.xml exec flock /var/lib/pacemaker/cib "$@"'
+    argv = ("sh", "-c", script, "vmferry", *command.argv)
+    return Command(argv, f"{command.purpose}, in the CIB on the disk of {node}", node)
+
+
 def power_off_node(node: str, words: Sequence[str]) -> Command:
     """Power off an empty node with the command that the operator has given."""
     return Command(tuple(words), f"power off {node}", node)

@@ -13,12 +13,13 @@ from msgspec import Struct
 
 from backends.aio.limits import stretch
 from backends.aio.threads import run_in_thread
+from backends.analysis.remote import is_connection_disabled
 from backends.backend import Backend
 from backends.history.protocol import HasHistory
 from backends.journal.intents import FenceTestIntent
 from backends.journal.store import Journal, JournalEntry, Note
 from backends.model.audit import Shutdown
-from backends.model.cluster import Cluster, Fencing
+from backends.model.cluster import Cluster, Fencing, NodeKind
 from backends.model.cluster_shell import in_shell
 from backends.model.commands import power_commands
 from backends.model.errors import (
@@ -54,6 +55,7 @@ from backends.operations.workflows.reboot.boot_id import (
     require_empty,
     wait_for_new_boot,
 )
+from backends.operations.workflows.reboot.connection import list_connection_commands
 from backends.operations.workflows.reboot.examination import (
     judge_node_shutdown,
     let_time_pass,
@@ -69,7 +71,12 @@ from backends.operations.workflows.reboot.preconditions import (
     list_standby_voters,
     why_cannot_leave_service,
 )
-from backends.operations.workflows.reboot.rejoin import has_libvirt, rejoin, wait_for_libvirt
+from backends.operations.workflows.reboot.rejoin import (
+    disconnect,
+    has_libvirt,
+    rejoin,
+    wait_for_libvirt,
+)
 from backends.pacemaker.cib.resource_settings import parse_resource_settings
 from backends.pacemaker.config.defaults import RENAMED
 
@@ -86,6 +93,9 @@ class FenceTest(Struct, frozen=True):
     """The plan of a fence test."""
 
     fence: Command
+    disable: tuple[Command, ...] = ()
+    """Keep Pacemaker from connecting to a remote node while that boots."""
+    enable: tuple[Command, ...] = ()
     start: tuple[Command, ...] = ()
     """Bring the node back into the cluster, if it does not join by itself."""
     warnings: tuple[str, ...] = ()
@@ -95,7 +105,7 @@ class FenceTest(Struct, frozen=True):
     @property
     def commands(self) -> tuple[Command, ...]:
         """The command that fences the node, and then those that bring it back into the cluster."""
-        return (self.fence, *self.start)
+        return (*self.disable, self.fence, *self.start, *self.enable)
 
 
 async def propose_fence_test(context: Context, node: str) -> Proposal[FenceTest]:
@@ -156,13 +166,14 @@ async def plan_fence_test(backend: Backend, node: str) -> FenceTest:
         too_soon = f"if {node} boots within SBD's msgwait, Pacemaker will stop on that node"
         warnings = (*warnings, f"{too_soon}: set SBD_DELAY_START=yes")
     warnings = (*warn_of_own_fencing(await find_own_node(backend, [node]), start), *warnings)
-    return FenceTest(fence, start, warnings, shutdown.unchecked)
+    disable, enable = map(tuple, list_connection_commands(cluster, node))
+    return FenceTest(fence, disable, enable, start, warnings, shutdown.unchecked)
 
 
 def _choose_fencing_node(cluster: Cluster, victim: str) -> str:
     """Return another node in service, from which the fencing is requested. Raises `Refused`."""
     for node in cluster.nodes:
-        if node.can_host and node.name != victim:
+        if node.can_host and node.name != victim and node.kind is NodeKind.MEMBER:
             return node.name
     raise Refused("no other node could fence it", where=victim)
 
@@ -226,6 +237,7 @@ async def prove_fencing(run: Run, node: str, plan: FenceTest) -> None:
             "its boot id cannot be read, so a power cut could not be verified", where=node
         )
     cluster = backend.cluster
+    await disconnect(run, node)
     with run.begin(FenceTestIntent(node=node)) as part:
         await _fence_and_await_boot(part, node, plan.fence, before)
         proof = Note(backend.cluster.taken_at, PROVEN, f"{node} has a new boot id", node=node)
@@ -305,14 +317,11 @@ def _close_as_disproven(
     """Journal that the fence device does not work, and return the error to raise."""
     entry.write(Note(backend.cluster.taken_at, DISPROVEN, what, node=node))
     entry.close("disproven")
-    return WorkflowFailed(
-        what,
-        where=node,
-        fix=(
-            f"if {node} fails, its VMs will either stay down or run twice. Repair the device. "
-            f"Pacemaker may have stopped on {node}, so start it there"
-        ),
-    )
+    back = f"Pacemaker may have stopped on {node}, so start it there"
+    if is_connection_disabled(backend.cluster, node):
+        back = f"To connect {node} again, run `vmferry start {node}`"
+    fix = f"if {node} fails, its VMs will either stay down or run twice. Repair the device. {back}"
+    return WorkflowFailed(what, where=node, fix=fix)
 
 
 async def finish_fence_test(run: Run, intent: FenceTestIntent) -> None:

@@ -1,7 +1,8 @@
 """Asks the cluster's own scheduler what it would do if nodes failed.
 
-A node receives the CIB once. For each loss it sets `in_ccm` of the lost nodes to false, and runs
-`crm_simulate`. The scheduler then plans to fence them, and to start their resources elsewhere.
+A node receives the CIB once. For each loss it sets `in_ccm` of the lost nodes to false, or lets the
+monitor of a remote node's connection fail, and runs `crm_simulate`. The scheduler then plans to
+fence them, and to start their resources elsewhere.
 `--node-fail` and `--quorum` do the same, but double the time of each run (2.1.5), and the XML of
 3.0.0 then has no actions.
 
@@ -11,6 +12,7 @@ without them. The nodes then fail in the state that the second run has saved.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 
 from lxml import etree
@@ -57,6 +59,9 @@ def prepare(cib: bytes, planned: PlannedMoves | None = None) -> bytes:
     for state in root.iterfind("status/node_state"):
         state.set(_NAME, state.get("uname", "").encode().hex())
         state.text = "\n"  # no line has two of them
+    for operation in root.iterfind("status//lrm_resource[@type='remote']/lrm_rsc_op"):
+        operation.tail = "\n"
+        operation.getparent().text = "\n"
     if planned is None:
         return etree.tostring(root)
     constraints = move_constraints(planned.places.items(), find_rivals(root, planned.places))
@@ -78,7 +83,16 @@ def _edit(loss: Loss) -> str:
     quorum = f'/^<cib /s/ have-quorum="[^"]*"/ have-quorum="{int(loss.quorum)}"/'
     names = (node.encode().hex() for node in loss.nodes)
     failing = (f'/ {_NAME}="{name}"/s/ in_ccm="[^"]*"/ in_ccm="false"/' for name in names)
-    return ";".join((quorum, *failing))
+    return ";".join((quorum, *failing, *map(_fail_connection, loss.remote)))
+
+
+def _fail_connection(node: str) -> str:
+    """The failure is dated far ahead, so that no `failure-timeout` has expired."""
+    name = re.sub(r"[^\w-]", ".", node)
+    monitor = f'/<lrm_rsc_op .*id="{name}_monitor_[1-9]/'
+    failed = 's/ rc-code="0"/ rc-code="1"/'
+    recent = 's/ last-rc-change="[0-9]*"/ last-rc-change="2147000000"/'
+    return f"{monitor}{failed};{monitor}{recent}"
 
 
 def parse(

@@ -8,9 +8,10 @@ import pytest
 from lxml import etree
 
 from backends.model.audit import NO_LOSS, FenceDevice, Loss, PlannedMoves
-from backends.model.commands import constraint_commands
+from backends.model.commands import constraint_commands, node_commands, resource_commands
 from backends.model.errors import CommandFailed
 from backends.model.plan import Action, ActionKind
+from backends.pacemaker.cib.edits import edited
 from backends.pacemaker.cib.fencing import fence_devices, fence_levels
 from backends.pacemaker.config.resolver import ResolvedConfig
 from backends.pacemaker.quorum import majority, parse_votes
@@ -136,3 +137,25 @@ def test_nodes_fail_after_planned_moves(score: int, keep: int, ends_on: int) -> 
     answers = simulate_losses.parse(ran.stdout, ran.stderr, losses, planned=True)
     assert answers[NO_LOSS][-1].target == f"node{ends_on}"
     assert [str(loss) for loss in losses if answers[loss]] == [f"node{ends_on}"]
+
+
+@pytest.mark.usefixtures("tools")
+@pytest.mark.parametrize("forgets", [False, True])
+@pytest.mark.parametrize("standby", [(), ("alpha",)])
+def test_the_vms_of_a_lost_remote_node_start_elsewhere(forgets, standby):
+    """Also after a plan has moved its connection, and with a `failure-timeout`."""
+    cib = (TESTS / "samples/cib-remote.xml").read_bytes()
+    if forgets:
+        cib = edited(cib, [resource_commands.set_meta("charlie", "failure-timeout", "1s")])
+    commands = tuple(node_commands.standby(node, on=True) for node in standby)
+    planned = PlannedMoves({}, commands) if standby else None
+    losses = [Loss(("charlie",), remote=("charlie",))]
+    argv = simulate_losses.argv(losses, planned=bool(planned))
+    stdin = simulate_losses.prepare(cib, planned)
+    ran = subprocess.run(argv, input=stdin, capture_output=True, check=True)
+    actions = simulate_losses.parse(ran.stdout, ran.stderr, losses, planned=bool(planned))[
+        losses[0]
+    ]
+    assert [each.resource for each in actions if each.kind is ActionKind.FENCE] == ["charlie"]
+    (moved,) = (each for each in actions if each.resource == "app1")
+    assert moved.kind is ActionKind.MOVE and moved.target in {"alpha", "bravo"} - {*standby}

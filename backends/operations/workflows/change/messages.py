@@ -9,6 +9,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Collection, Sequence
 
+from backends.analysis.remote import find_connection
 from backends.analysis.states import node_state_text, standing_text
 from backends.journal.intents import AnyChangeIntent, BatchIntent, ChangeIntent
 from backends.model.change import ChangeKind, Outcome, Step
@@ -56,6 +57,9 @@ def describe_success(cluster: Cluster, intent: AnyChangeIntent, restarting: Coll
     that its operation starts again later."""
     if isinstance(intent, BatchIntent):
         return f"finished {describe_batch(intent)}"
+    if intent.kind in (ChangeKind.START, ChangeKind.STOP) and find_connection(cluster, intent.vm):
+        state = "disabled" if intent.kind == ChangeKind.STOP else "up"
+        return f"the connection to {intent.vm} is {state}"
     if intent.kind == ChangeKind.STOP and intent.vm in restarting:
         return f"{intent.vm} is shut down"
     if intent.kind == ChangeKind.LIFT_PREFERENCE and (home := find_restored_home(intent.steps)):

@@ -60,8 +60,8 @@ def list_due_vms(cluster: Cluster) -> list[VM]:
 
 
 def list_services_to_stop(cluster: Cluster) -> list[Resource]:
-    """Return the storage and all other resources that are disabled after the VMs. Fence devices
-    stay, and the members of a bundle stop with it."""
+    """Return the storage and all other resources that are disabled after the VMs. The members of
+    a bundle stop with it."""
     return [each for each in list_services(cluster) if not _is_in_bundle(cluster, each)]
 
 

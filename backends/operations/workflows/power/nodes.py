@@ -12,15 +12,19 @@ import time
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import suppress
 
+from backends.analysis.remote import SERVICE, find_connection
 from backends.backend import Backend
 from backends.model.cluster import Cluster
 from backends.model.commands import power_commands
+from backends.model.commands.resource_commands import restore_meta
 from backends.model.errors import CommandFailed, TimedOut, Unreachable, VmferryError, join_errors
 from backends.model.plan import Command
 from backends.model.shutdown import NodeMark
 from backends.model.text import some_of
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
+from backends.operations.workflows.change.resources import ROLE
+from backends.operations.workflows.power import edits
 from backends.operations.workflows.reboot.boot_id import read_boot_id, read_boot_ids
 from backends.operations.workflows.reboot.preconditions import list_members
 
@@ -66,15 +70,31 @@ def plan_start(cluster: Cluster, names: Collection[str]) -> list[Round]:
     on these nodes."""
     marks, members = {each.node: each for each in cluster.shutdown.nodes}, list_members(cluster)
     nodes = [marks.get(name, NodeMark(name)) for name in names]
-    remote = (e.node for e in nodes if "pacemaker_remote" in dict(e.units))
+    remote = (e.node for e in nodes if SERVICE in dict(e.units))
     return [
-        [power_commands.systemctl(name, "start", "pacemaker_remote") for name in remote],
+        [power_commands.systemctl(name, "start", SERVICE) for name in remote],
         [
             power_commands.systemctl(e.node, "start", *_list_corosync_units(e))
             for e in nodes
             if e.node in members
         ],
         [power_commands.systemctl(name, "start", "pacemaker") for name in names if name in members],
+    ]
+
+
+def plan_connecting(cluster: Cluster, names: Collection[str]) -> Round:
+    """Return the commands that enable the connections to remote nodes before Pacemaker starts on
+    these nodes. Up to 0.7.0, a shutdown disabled them."""
+    if cluster.stale_pacemaker() is None:
+        return []
+    marks = [
+        m for m in edits.list_disabled(cluster).values() if find_connection(cluster, m.resource)
+    ]
+    return [
+        power_commands.edit_saved_cib(node, restore_meta(mark.resource, ROLE, mark.role))
+        for node in list_members(cluster)
+        if node in names
+        for mark in marks
     ]
 
 

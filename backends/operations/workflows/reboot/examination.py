@@ -170,7 +170,7 @@ def _is_only_a_warning(problem: Problem, reboot: RollingReboot) -> bool:
 
 
 def _list_departed(before: Cluster, now: Cluster, node: str) -> list[str]:
-    """Return the members other than `node` that have left service between the two states."""
+    """Return the nodes other than `node` that have left service between the two states."""
     known = {(each.name, each.state) for each in list_absent(before, node)}
     return [each.name for each in list_absent(now, node) if (each.name, each.state) not in known]
 

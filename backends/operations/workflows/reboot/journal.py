@@ -10,13 +10,15 @@ from pathlib import Path
 from backends.analysis.moves.homes import Stay, find_vms_away
 from backends.analysis.states import node_state_text
 from backends.journal.format import read
-from backends.journal.intents import RebootIntent
+from backends.journal.intents import ChangeIntent, RebootIntent
 from backends.journal.store import Journal, JournalEntry, Note, recognizes
+from backends.model.change import Change, ChangeKind, Step
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused
 from backends.model.reboot import RollingReboot
 from backends.model.replace import replace
 from backends.model.text import all_of, some_of
+from backends.operations.workflows.change.commands import plan_change
 from backends.operations.workflows.evacuation.plan import list_vms_on
 
 GO_ON = "vmferry rolling-reboot --continue"
@@ -101,6 +103,15 @@ def find_left_off(journal: Journal, cluster: Cluster) -> tuple[str, ...]:
         if (found := find_unfinished_reboot(journal, cluster)) and not is_running(journal, cluster):
             return list_off(cluster, found[1].reboot, read_notes(found[0]))
     return ()
+
+
+def find_start_steps(journal: Journal, cluster: Cluster, name: str) -> tuple[Step, ...]:
+    """Return the steps that revert the stop of this resource, from the journal if it has them."""
+    for intent in journal.finished(cluster):
+        if isinstance(intent, ChangeIntent) and (intent.kind, intent.vm) == (ChangeKind.STOP, name):
+            return intent.undo
+    start = plan_change(cluster, ChangeKind.START, name)
+    return start.steps if isinstance(start, Change) else ()
 
 
 def name_with_verb(names: Sequence[str]) -> str:

@@ -9,7 +9,7 @@ from backends.backend import Backend
 from backends.model.errors import Refused
 from backends.model.findings import Probe, ProbeResult
 from backends.operations.states import require_node
-from backends.operations.workflows.reboot.preconditions import list_members
+from backends.operations.workflows.reboot.preconditions import list_rebootable
 
 INSTALLED = Probe(
     "installed and running",
@@ -28,11 +28,11 @@ _KERNEL = re.compile(r"(\d+) (?:/boot/[^/-]+-|/usr/lib/modules/)(\d[^/]*)(?:/vml
 
 
 async def find_outdated_nodes(backend: Backend, nodes: Sequence[str]) -> dict[str, str]:
-    """Return why each of these nodes needs a reboot, if it does. Without `nodes`, ask all members.
+    """Return why each of these nodes needs a reboot, if it does. Without `nodes`, ask all.
     Raises `Unknown`, and `Refused` if a node does not tell."""
     for name in nodes:
         require_node(backend.cluster, name)
-    asked = tuple(dict.fromkeys(nodes)) or list_members(backend.cluster)
+    asked = tuple(dict.fromkeys(nodes)) or list_rebootable(backend.cluster)
     facts = await backend.examine({name: [INSTALLED] for name in asked})
     found = {}
     for name in asked:

@@ -29,6 +29,7 @@ from backends.operations.workflows.evacuation.plan import (
     EvacuationWay,
     Outcome,
 )
+from backends.operations.workflows.reboot.connection import list_connection_commands
 
 WAY = EvacuationWay.VM_BY_VM
 _SHELL_SYNTAX = re.compile(r"&&?|\|\|?|;|^\d?[<>]")
@@ -211,9 +212,11 @@ def list_turn_commands(
     yield from plan.commands(WAY, allow_reboot=True)
     if reboot.update:
         yield start_update(plan.node, reboot.update, name_log(reboot.mark, plan.node))
+    disable, enable = list_connection_commands(cluster, plan.node)
+    yield from disable
     if reboot.command:
         yield power_commands.reboot(plan.node, reboot.command)
-    yield from reboot.starts_on(plan.node)
+    yield from (*reboot.starts_on(plan.node), *enable)
     after = with_vms_moved(cluster, plan)
     if reboot.command:
         after = with_node_rebooted(after, plan.node)

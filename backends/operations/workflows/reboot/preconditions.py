@@ -9,7 +9,16 @@ from backends.analysis.op_history import failed_migration
 from backends.analysis.preconditions import why_unsupported
 from backends.analysis.quorum import without_quorum
 from backends.analysis.states import node_state_text
-from backends.model.cluster import Cluster, Failure, Node, NodeKind, NodeState, VMState
+from backends.model.cluster import (
+    LOST,
+    Cluster,
+    Failure,
+    HypervisorState,
+    Node,
+    NodeKind,
+    NodeState,
+    VMState,
+)
 from backends.model.commands import node_commands
 from backends.model.reboot import RollingReboot
 from backends.operations.workflows.change.proofs import is_meant_to_stop
@@ -21,6 +30,14 @@ from backends.operations.workflows.evacuation.plan import (
 def list_members(cluster: Cluster) -> tuple[str, ...]:
     """Return the names of the full cluster nodes, without remote and guest nodes."""
     return tuple(node.name for node in cluster.nodes if node.kind is NodeKind.MEMBER)
+
+
+def list_rebootable(cluster: Cluster) -> tuple[str, ...]:
+    """Return the nodes of a rolling reboot that names none: the members, and the remote nodes that
+    are hypervisors and online."""
+    remote = (n for n in cluster.nodes if n.kind is NodeKind.REMOTE and n.state not in LOST)
+    hypervisors = (node.name for node in remote if node.hypervisor.state is HypervisorState.UP)
+    return (*list_members(cluster), *hypervisors)
 
 
 def list_standby_voters(cluster: Cluster) -> tuple[str, ...]:
@@ -69,9 +86,9 @@ def _list_objections(
 
 
 def list_absent(cluster: Cluster, name: str) -> list[Node]:
-    """List the members other than this one that are out of service."""
+    """List the nodes other than this one that are out of service."""
     others = (node for node in cluster.nodes if node.name != name)
-    return [node for node in others if node.kind is NodeKind.MEMBER and not node.can_host]
+    return [node for node in others if node.kind is not NodeKind.GUEST and not node.can_host]
 
 
 def _describe_absences(cluster: Cluster, name: str, standby: Collection[str]) -> Iterator[str]:
@@ -85,11 +102,12 @@ def _describe_absences(cluster: Cluster, name: str, standby: Collection[str]) ->
         for node in list_absent(cluster, name)
         if not (node.name in standby and node.state is NodeState.STANDBY)
     ]
-    remaining = set(list_members(cluster)) - {name, *(node.name for node in absent)}
-    has_majority = 2 * len(remaining) > len(list_members(cluster))
+    members = list_members(cluster)
+    remaining = set(members) - {name, *(node.name for node in absent)}
+    has_majority = 2 * len(remaining) > len(members)
     for node in absent:
         state = f"{node.name} is {node_state_text(node.state)}"
-        if not has_majority:
+        if not has_majority and name in members and node.name in members:
             yield f"{state}, and taking {name} out of service too would put quorum at risk"
         elif node.state in (NodeState.UNCLEAN, NodeState.PENDING):
             yield f"{state}, so vmferry cannot tell what is running there"

@@ -11,7 +11,7 @@ from backends.analysis.states import node_state_text
 from backends.backend import Backend
 from backends.model import findings as doctor
 from backends.model.audit import Shutdown
-from backends.model.cluster import Cluster, NodeKind
+from backends.model.cluster import LOST, Cluster, NodeKind
 from backends.model.commands import node_commands
 from backends.model.errors import BadConfiguration, Refused, Unknown
 from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
@@ -31,6 +31,7 @@ from backends.operations.workflows.evacuation.plan import (
     list_vms_on,
 )
 from backends.operations.workflows.evacuation.prediction import plan_evacuation
+from backends.operations.workflows.reboot.connection import plan_disconnection
 from backends.operations.workflows.reboot.examination import (
     Examination,
     find_problems,
@@ -57,7 +58,7 @@ from backends.operations.workflows.reboot.plan import (
 )
 from backends.operations.workflows.reboot.preconditions import (
     list_absent,
-    list_members,
+    list_rebootable,
     list_standby_voters,
     why_cannot_leave_service,
 )
@@ -82,7 +83,7 @@ async def plan_rolling_reboot(
     found: Examination | None = None,
     edits: PlanEdits = NO_EDITS,
 ) -> RollingRebootPlan:
-    """Plan the rolling reboot of these nodes, or of all members if none is named.
+    """Plan the rolling reboot of these nodes, or of all if none is named.
 
     `command`: reboots a node; empty if the operator works on it by hand. `restarted`, `shut_down`:
     what becomes of the VMs that cannot migrate live; a node with any other such VM is left out.
@@ -97,7 +98,7 @@ async def plan_rolling_reboot(
         raise BadConfiguration(reason, fix=f"write it as: sh -c {shlex.quote(' '.join(command))}")
     cluster = await backend.settled()
     _require_known(cluster, nodes, (*restarted, *shut_down))
-    requested = dict.fromkeys(nodes) or list_members(cluster)
+    requested = dict.fromkeys(nodes) or list_rebootable(cluster)
     own = await find_own_node(backend, requested)
     order = order_turns(cluster, requested, own.name)
     mark = mark or new_mark()
@@ -160,6 +161,9 @@ class _TurnPlanner:
         """Plan the evacuation and reboot of this node, or note why it is left out."""
         if objections := self._found.shutdowns.get(node, Shutdown()).objections:
             self._left_out[node] = "; ".join(objections)
+            return
+        if isinstance(why := plan_disconnection(self._cluster, node), str):
+            self._left_out[node] = why
             return
         here = [vm.id for vm in list_vms_on(self._cluster, node)]
         if kept := [vm for vm in here if vm in self._edits.left_out]:
@@ -264,8 +268,9 @@ def _list_warnings(
     for name in reboot.voters:
         yield f"{name} is in standby, but it must stay up because its vote is needed for quorum"
     for node in cluster.nodes:
-        if of_all and node.kind is NodeKind.REMOTE:
-            yield f"{node.name} is a remote node: it is rebooted only if you name it"
+        is_up = node.kind is NodeKind.REMOTE and node.state not in LOST
+        if of_all and is_up and node.name not in list_rebootable(cluster):
+            yield f"{node.name} is a remote node without libvirt, and is rebooted only if named"
 
 
 def _require_known(cluster: Cluster, nodes: Sequence[str], vms: Sequence[str]) -> None:

@@ -54,7 +54,7 @@ from backends.operations.workflows.reboot.journal import (
     read_reboot,
 )
 from backends.operations.workflows.reboot.plan import WAY, RollingRebootPlan, Turn
-from backends.operations.workflows.reboot.preconditions import list_members
+from backends.operations.workflows.reboot.preconditions import list_rebootable
 from backends.operations.workflows.reboot.remaining import plan_giving_up, plan_rest, plan_start
 from backends.operations.workflows.reboot.rows import (
     list_downtimes,
@@ -106,7 +106,8 @@ def _make_headline(cluster: Cluster, plan: RollingRebootPlan) -> str:
         verb = "Updates and reboots" if plan.reboot.command else "Updates"
     else:
         verb = "Reboots" if plan.reboot.command else "Evacuates"
-    text = f"{verb} {len(plan.turns)} of {len(list_members(cluster))} nodes"
+    nodes = {*list_rebootable(cluster), *plan.reboot.nodes, *plan.left_out}
+    text = f"{verb} {len(plan.turns)} of {len(nodes)} nodes"
     if plan.left_out:
         text += f", skipping {some_of(list(plan.left_out))}"
     text += _describe_order(plan, cluster.dc)

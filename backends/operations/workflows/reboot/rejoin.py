@@ -1,25 +1,35 @@
-"""Bring a node that has booted back into the cluster."""
+"""Bring a node that has booted back into the cluster, and keep a remote one out meanwhile."""
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 
 from backends.aio.limits import stretch
 from backends.analysis.hosts import runs_libvirt
+from backends.analysis.remote import SERVICE, is_connection_disabled
 from backends.backend import Backend
+from backends.model.change import Change, ChangeKind
 from backends.model.cluster import LOST, Cluster, HypervisorState, Node
-from backends.model.errors import TimedOut, VmferryError, WorkflowFailed
+from backends.model.errors import Refused, TimedOut, VmferryError, WorkflowFailed
+from backends.model.findings import NO_ANSWER
 from backends.model.plan import Command
 from backends.model.text import all_of, span_text
+from backends.operations.checks.census import PROCESSES
 from backends.operations.progress import Progress, ProgressCallback, Stage
 from backends.operations.sending.run import Run
 from backends.operations.states import wait_for_pacemaker
-from backends.operations.workflows.reboot.examination import examine_after_resync
+from backends.operations.supervising.lifecycle import supervise
+from backends.operations.workflows.change.run import make_change
+from backends.operations.workflows.reboot.connection import plan_disconnection
+from backends.operations.workflows.reboot.examination import examine_after_resync, let_time_pass
+from backends.operations.workflows.reboot.journal import find_start_steps
 
 JOINS_WITHIN_S = 600.0
 _REPORT_EVERY_S = 60.0
+_ASK_EVERY_S = 2.0
 
 
 def has_libvirt(node: Node) -> bool:
@@ -42,8 +52,44 @@ async def rejoin(run: Run, node: str, start: Sequence[Command]) -> None:
     report(Progress("", Stage.PROVING, f"waiting for {node} to join the cluster"))
     with suppress(VmferryError):
         await backend.refresh()  # the last state may be from before the reboot
+    await reconnect(run, node)
     missing = "Pacemaker is not running there"
     await _wait_for_node(backend, node, lambda each: each.state not in LOST, missing, report)
+
+
+async def disconnect(run: Run, node: str) -> None:
+    """Disable the connection to this node, if it is a remote node. Raises `Refused`, and what
+    `make_change` raises."""
+    change = plan_disconnection(run.cluster, node)
+    if isinstance(change, str):
+        raise Refused(change)
+    if change is not None:
+        await _change_connection(run, change)
+
+
+async def reconnect(run: Run, node: str) -> None:
+    """Enable the connection to this node if that is disabled, once Pacemaker Remote runs there.
+    Raises `WorkflowFailed`."""
+    if not is_connection_disabled(run.cluster, node):
+        return
+    end = run.cluster.taken_at + stretch(JOINS_WITHIN_S)
+    while not await _runs_pacemaker_remote(run.backend, node):
+        if run.cluster.taken_at > end:
+            fix = f"run `systemctl enable --now {SERVICE}` there"
+            raise WorkflowFailed(f"Pacemaker Remote is not running on {node}", fix=fix)
+        await let_time_pass(run.backend, _ASK_EVERY_S)
+    steps = find_start_steps(run.journal, run.cluster, node)
+    await _change_connection(run, Change(ChangeKind.START, steps, vm=node))
+
+
+async def _runs_pacemaker_remote(backend: Backend, node: str) -> bool:
+    answer = (await backend.collect(node, [PROCESSES])).outputs.get(PROCESSES.name, NO_ANSWER)
+    return bool(re.search(r"pacemaker[-_]remoted", answer.stdout))
+
+
+async def _change_connection(run: Run, change: Change) -> None:
+    async with supervise(run):
+        await make_change(run, change)
 
 
 async def wait_for_libvirt(backend: Backend, node: str, report: ProgressCallback) -> None:

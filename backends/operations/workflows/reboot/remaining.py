@@ -7,9 +7,8 @@ from collections.abc import AsyncIterator, Sequence
 from backends.aio.threads import run_in_thread
 from backends.analysis.moves.homes import find_misfits
 from backends.backend import Backend
-from backends.journal.intents import ChangeIntent
 from backends.journal.store import Journal, JournalEntry
-from backends.model.change import Change, ChangeKind, Step
+from backends.model.change import ChangeKind
 from backends.model.cluster import Cluster, VMState
 from backends.model.commands import node_commands, power_commands
 from backends.model.findings import Report
@@ -22,6 +21,7 @@ from backends.operations.workflows.change.commands import plan_change
 from backends.operations.workflows.change.prediction import PredictedChange, predict_change
 from backends.operations.workflows.evacuation.plan import EvacuationPlan, list_vms_on
 from backends.operations.workflows.reboot.boot_id import read_boot_id
+from backends.operations.workflows.reboot.connection import list_connection_commands
 from backends.operations.workflows.reboot.examination import (
     find_problems,
     judge_node_shutdown,
@@ -30,6 +30,7 @@ from backends.operations.workflows.reboot.examination import (
 from backends.operations.workflows.reboot.journal import (
     Mark,
     find_due_back,
+    find_start_steps,
     is_update_due,
     list_notes,
     read_accepted_problems,
@@ -113,15 +114,6 @@ async def plan_giving_up(backend: Backend, entry: JournalEntry) -> tuple[Command
     """Return the commands that clean up when the operator gives a rolling reboot up: they delete
     its node attributes, and revert an older vmferry's `on-fail=block`."""
     return (*await plan_unprotect(backend, entry), *plan_unmarking(backend.cluster, entry))
-
-
-def find_start_steps(journal: Journal, cluster: Cluster, vm: str) -> tuple[Step, ...]:
-    """Return the steps that revert the shutdown of this VM, from the journal if it has them."""
-    for intent in journal.finished(cluster):
-        if isinstance(intent, ChangeIntent) and (intent.kind, intent.vm) == (ChangeKind.STOP, vm):
-            return intent.undo
-    start = plan_change(cluster, ChangeKind.START, vm)
-    return start.steps if isinstance(start, Change) else ()
 
 
 async def plan_start(backend: Backend, journal: Journal, vm: str) -> PredictedChange | str:
@@ -239,12 +231,13 @@ async def _list_remaining_commands(
     end the standby, and bring the VMs back."""
     cluster, reboot = backend.cluster, read_reboot(entry)
     done = list_notes(entry, Mark.REBOOTED, node) or await is_being_rebooted(backend, entry, node)
+    disable, enable = list_connection_commands(cluster, node)
     if reboot.command:
         cluster = with_node_rebooted(cluster, node)
-        if not done:
-            yield power_commands.reboot(node, reboot.command)
+        for command in () if done else (*disable, power_commands.reboot(node, reboot.command)):
+            yield command
     if not list_notes(entry, Mark.REBOOTED, node):
-        for command in reboot.starts_on(node):
+        for command in (*reboot.starts_on(node), *enable):
             yield command
     if require_node(cluster, node).standby:
         for command in list_end_of_standby(cluster, node, way_back):

@@ -78,6 +78,7 @@ from backends.operations.workflows.reboot.journal import (
     describe_progress,
     describe_result,
     find_due_back,
+    find_start_steps,
     find_stays,
     find_unfinished_reboot,
     find_update_mark,
@@ -103,14 +104,15 @@ from backends.operations.workflows.reboot.plan import (
 from backends.operations.workflows.reboot.preconditions import why_cannot_leave_service
 from backends.operations.workflows.reboot.prediction import REBOOT, plan_turn
 from backends.operations.workflows.reboot.rejoin import (
+    disconnect,
     manages_libvirt,
+    reconnect,
     rejoin,
     wait_for_libvirt,
     wait_for_promotions,
 )
 from backends.operations.workflows.reboot.remaining import (
     find_old_boot_id,
-    find_start_steps,
     is_being_rebooted,
     is_emptied,
     list_nodes_left,
@@ -320,10 +322,14 @@ class _Round:
         self._say_step(f"checking {node}", TurnStep(node))
         if not list_notes(self._entry, Mark.REBOOTED, node):
             if not await is_being_rebooted(self._backend, self._entry, node):
+                if list_notes(self._entry, Mark.BEGUN, node):
+                    await reconnect(self._run, node)  # An earlier run has not got to the reboot.
                 await self._empty_node(node)
                 if is_update_due(self._entry, node):
                     # An update may restart the node's storage or corosync, as a reboot does.
                     await NodeUpdate(self._run, node).run(partial(self._require_spare, node))
+                if not self._reboot.command:
+                    await disconnect(self._run, node)  # The operator may reboot it.
                 if self._begin_pause_if_due(node, Pause.BEFORE):
                     return Pause.BEFORE
                 await self._send_reboot(node)
@@ -462,6 +468,7 @@ class _Round:
         backend = self._backend
         await self._require_spare(node)
         before = await require_boot_id(backend, node)
+        await disconnect(self._run, node)
         self._say_step(f"rebooting {node}", TurnStep(node))
         if before == backend.own_boot_id():
             self._run.say(Stage.MOVING, describe_own_reboot(self._reboot, node), is_note=True)

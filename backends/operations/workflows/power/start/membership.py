@@ -71,6 +71,7 @@ class NodeStart:
                 fix="repair the links that `corosync-cfgtool -s` shows as down, "
                 "or name the node that is cut off with --without",
             )
+        await nodes.try_round(self._run, nodes.plan_connecting(self._run.cluster, self.names))
         await self._send_rounds(pacemaker)
         if missing := await self._wait_for_members():
             raise self._explain_timeout(missing)
@@ -154,6 +155,7 @@ class NodeStart:
         if await self._wait_for_corosync():
             text = "continuing although corosync does not connect all nodes"
             run.say(Stage.FOLLOWING, text, is_note=True)
+        await nodes.try_round(run, nodes.plan_connecting(run.cluster, self.names))
         await self._try_rounds(pacemaker)
         await self._wait_for_members()
         require_quorum(run.cluster)

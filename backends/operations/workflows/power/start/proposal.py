@@ -7,6 +7,7 @@ from functools import partial
 from itertools import chain
 
 from backends.aio.threads import run_in_thread
+from backends.analysis.remote import is_connection_disabled
 from backends.backend import Backend
 from backends.model.cluster import VM, Cluster
 from backends.model.commands import guest_commands
@@ -96,8 +97,11 @@ async def _propose(
     batches = readiness.plan_batches(due, needs, options.at_once)
     refusal = _why_refused(cluster, options)
     steps = _describe_steps(cluster, plan, cib, due)
+    *daemons, pacemaker = nodes.plan_start(cluster, readiness.list_outside(cluster, plan.nodes))
     planned = chain(
-        *nodes.plan_start(cluster, readiness.list_outside(cluster, plan.nodes)),
+        *daemons,
+        nodes.plan_connecting(cluster, plan.nodes),
+        pacemaker,
         nodes.plan_enabling(cluster, plan.nodes),
         membership.unmark(plan.nodes, cluster),
         edits.start_services(cluster, plan.reserved),
@@ -202,6 +206,10 @@ def _list_warnings(cluster: Cluster, plan: StartPlan) -> Iterator[str]:
         fencing = f"Pacemaker will fence {name} if it is missing, and " if is_unseen else ""
         loss = f"without any TPM or UEFI variables that only {name} has"
         yield f"{fencing}the VMs of {name} will start elsewhere, {loss}"
+    for node in cluster.nodes if cluster.stale_pacemaker() else ():
+        is_by_shutdown = node.name in edits.list_disabled(cluster)
+        if is_connection_disabled(cluster, node.name) and not is_by_shutdown:
+            yield f"Pacemaker will fence {node.name}, because its connection is disabled"
     members = list_members(cluster)
     missing = [name for name in members if name in plan.options.without]
     if missing and 2 * len(missing) >= len(members) and not readiness.has_quorum(cluster):

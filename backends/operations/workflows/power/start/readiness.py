@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 
+from backends.analysis.remote import find_connection, list_failed_connects
 from backends.model.cluster import LOST, Cluster, NodeKind, NodeState
 from backends.model.resources import Resource
 from backends.model.shutdown import ResourceMark
@@ -88,7 +89,15 @@ def find_missing_members(cluster: Cluster, names: Collection[str]) -> list[str]:
         return [f"Pacemaker on {some_of(outside)}"]
     if not has_quorum(cluster):
         return ["quorum"]
-    return [f"the fencing of {node.name}" for node in cluster.nodes if node.unclean]
+    return [_name_wait(cluster, node.name) for node in cluster.nodes if node.unclean]
+
+
+def _name_wait(cluster: Cluster, unclean: str) -> str:
+    """A new cluster calls a remote node unclean until it has connected to it."""
+    is_fenced = any(each.node == unclean and each.status != "success" for each in cluster.fencing)
+    if find_connection(cluster, unclean) and not is_fenced:
+        return f"the connection to {unclean}"
+    return f"the fencing of {unclean}"
 
 
 def _list_awaited(
@@ -102,6 +111,8 @@ def _list_awaited(
         each = cluster.resource(mark.resource)
         if each is None or not each.managed or skipped & {each.id, each.parent}:
             continue
+        if list_failed_connects(cluster, each.id):
+            continue  # Pacemaker has given that node up.
         if not any(map(cluster.vm, needs.get(each.id, ()))):
             yield mark, each
 

@@ -85,10 +85,14 @@ class _Start:
         self._nodes = membership.NodeStart(
             run, self._plan.nodes, self._options.wait_s, self._require_no_new_shutdown
         )
-        self._without = (*self._options.without, *self._plan.reserved)
         self._has_resumed = False
         self._late: list[str] = []
         """The resources that the VMs have not waited for any longer."""
+
+    @property
+    def _without(self) -> tuple[str, ...]:
+        """The nodes and resources that the VMs do not wait for."""
+        return (*self._options.without, *self._plan.reserved, *self._nodes.left_out)
 
     async def carry_out(self) -> None:
         """Start Pacemaker, the storage and the guests, remove the shutdown's attributes from the
@@ -157,7 +161,7 @@ class _Start:
         text = f"the cluster is running again with {edits.count_vms(running)}"
         if away := [vm.id for vm in cluster.vms if vm.id in homes and homes[vm.id] != vm.node]:
             text += f" ({some_of(away)} on a different node)"
-        if outside := readiness.list_outside(cluster, self._nodes.left_out):
+        if outside := readiness.list_outside(cluster, self._plan.nodes):
             text += f", but without {all_of(outside)}"
         return text
 
