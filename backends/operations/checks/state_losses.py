@@ -128,8 +128,9 @@ def require_accepted(losses: Collection[GuestLoss], accepted: Collection[Accepte
 def is_start_at_home(cluster: Cluster, action: Action) -> bool:
     """Return whether a guest starts where it ran last, as far as that is known."""
     vm = cluster.vm(action.resource)
-    home = find_last_node(cluster, vm) if vm else None
-    return action.kind is ActionKind.START and home in (None, action.target)
+    if vm is None or action.kind is not ActionKind.START:
+        return False
+    return find_last_node(cluster, vm) in (None, action.target)
 
 
 def _list_stops(

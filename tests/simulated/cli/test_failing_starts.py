@@ -12,6 +12,7 @@ from backends.operations import execution as runner
 from backends.operations.checks import hold_release as release
 from backends.operations.checks.overlooked import why_overlooked
 from backends.operations.checks.state_losses import find_losses
+from backends.operations.sending import consent
 
 FILE = "/etc/libvirt/vm/web1.xml"
 RESTART, COLD_MOVE = "restart web1 --yes", "migrate web1 bravo --yes --allow-reboot"
@@ -130,6 +131,21 @@ async def test_a_resource_that_starts_first_may_provide_what_is_missing(site):
         assert not (await find_losses(backend, ["web1"], [bridge, move])).refusal
         site.break_file()
         assert (await find_losses(backend, ["web1"], [bridge, move])).refusal
+
+
+def test_the_write_counts_on_a_mount_that_starts_first_too(site, monkeypatch):
+    predict = consent.predict_side_effects
+
+    async def with_mount(*words, **options):
+        return (
+            Action(ActionKind.START, "mount", target="bravo"),
+            *await predict(*words, **options),
+        )
+
+    monkeypatch.setattr(consent, "predict_side_effects", with_mount)
+    lacks = {"lacks for a start": "link br0\n"}
+    after_the_plan(monkeypatch, lambda: site.hosts["bravo"].tells.update(lacks))
+    assert site.run(COLD_MOVE).code == 0
 
 
 @pytest.mark.parametrize("target", ["alpha", "charlie"])
