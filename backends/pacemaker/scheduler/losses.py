@@ -60,8 +60,7 @@ def prepare(cib: bytes, planned: PlannedMoves | None = None) -> bytes:
         state.set(_NAME, state.get("uname", "").encode().hex())
         state.text = "\n"  # no line has two of them
     for operation in root.iterfind("status//lrm_resource[@type='remote']/lrm_rsc_op"):
-        operation.tail = "\n"
-        operation.getparent().text = "\n"
+        operation.text = "\n"
     if planned is None:
         return etree.tostring(root)
     constraints = move_constraints(planned.places.items(), find_rivals(root, planned.places))
