@@ -59,8 +59,9 @@ def prepare(cib: bytes, planned: PlannedMoves | None = None) -> bytes:
     for state in root.iterfind("status/node_state"):
         state.set(_NAME, state.get("uname", "").encode().hex())
         state.text = "\n"  # no line has two of them
-    for operation in root.iterfind("status//lrm_resource[@type='remote']/lrm_rsc_op"):
-        operation.text = "\n"
+    for history in root.iterfind("status//lrm_resource[@type='remote']"):
+        for element in history.iter():
+            element.text = "\n"  # Each operation of a connection gets a line of its own.
     if planned is None:
         return etree.tostring(root)
     constraints = move_constraints(planned.places.items(), find_rivals(root, planned.places))
