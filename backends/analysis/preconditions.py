@@ -133,10 +133,11 @@ def _probes(cluster: Cluster, vm: VM) -> Iterator[Unmet]:
 def standby_unset(node: Node) -> Unmet | None:
     """Why no command can put a node into standby; `None` if one can."""
     if node.standby_off_until_reboot:
+        repeat = node_commands.repeat_standby_until_reboot(node.name, on=False)
         return Unmet(
             f"standby of {node.name} is off until its next reboot",
             "that would override the standby at the end of an evacuation",
-            f"remove it first: {node_commands.delete_standby(node.name)}",
+            f"remove it first: {repeat} && {node_commands.delete_standby(node.name)}",
         )
     return _standby_unchangeable(node)
 
@@ -174,7 +175,7 @@ def ending_standby(node: Node) -> tuple[Command, ...]:
     """The commands that end a standby. No attribute is left behind."""
     delete = node_commands.delete_standby(node.name)
     if node.standby_until_reboot:
-        return node_commands.repeat_standby_until_reboot(node.name), delete
+        return node_commands.repeat_standby_until_reboot(node.name, on=True), delete
     return (delete,)
 
 

@@ -65,11 +65,11 @@ def standby(node: str, *, on: bool) -> Command:
     )
 
 
-def repeat_standby_until_reboot(node: str) -> Command:
+def repeat_standby_until_reboot(node: str, *, on: bool) -> Command:
     """Tell the attribute daemon of a standby, since it deletes only what it knows. crmsh writes
     such a standby straight into the CIB."""
     return Command(
-        ("crm_standby", "--node", node, "--lifetime", "reboot", "--update", "on"),
+        ("crm_standby", "--node", node, "--lifetime", "reboot", "--update", "on" if on else "off"),
         f"tell the attribute daemon of the standby of {node}",
     )
 

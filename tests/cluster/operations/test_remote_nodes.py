@@ -54,8 +54,8 @@ def is_off(lab):
     return REMOTE not in power.list_powered(lab)
 
 
-def shut_down(lab, admin):
-    admin.run("shutdown-cluster", "--until=nodes", "--yes").expect(DONE)
+def shut_down(lab, admin, *options):
+    admin.run("shutdown-cluster", "--until=nodes", *options, "--yes").expect(DONE)
     lab.wait(lambda: not power.list_powered(lab), PATIENCE_S, "all nodes are off")
 
 
@@ -103,6 +103,14 @@ def test_a_shutdown_and_its_start_get_no_node_fenced(site, admin, is_of_0_7_0):
         for node in site.nodes:
             power.boot(site, node)
         assert "fenc" not in admin.run("start-cluster", "--yes").expect(DONE).said
+
+
+def test_a_shutdown_on_battery_and_the_start_at_boot_get_no_node_fenced(site, admin):
+    with unharmed(site):
+        shut_down(site, admin, "--within=120s")
+        for node in site.nodes:
+            power.boot(site, node)
+        admin.run("start-cluster", "--at-boot", "--yes").expect(DONE)
 
 
 def test_a_start_does_not_wait_for_a_node_that_stays_off(site, admin):
