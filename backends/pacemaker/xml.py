@@ -114,4 +114,9 @@ def cib_version(element: etree._Element) -> CibVersion:
 
 def cib_author(element: etree._Element) -> Author:
     """Who has changed the configuration in a `<cib>` element last."""
-    return Author(*(element.get(f"update-{word}", "") for word in ("user", "client", "origin")))
+    user, client, origin = (element.get(f"update-{w}", "") for w in ("user", "client", "origin"))
+    connections = element.iterfind("configuration/resources/primitive[@type='remote']")
+    if user != "root" and any(each.get("id") == user for each in connections):
+        # Of a change on a remote node, Pacemaker records that node in place of the user.
+        return Author("somebody", "" if client == user else client, user)
+    return Author(user, client, origin)

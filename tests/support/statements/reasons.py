@@ -100,5 +100,5 @@ def _judge_entries(
             continue
         users = {fact.who for fact in record.find(*kinds, start=start, end=end, vm=vm, node=node)}
         user = entry["who"].split()[0] if entry["who"] else None
-        if user and users and users.isdisjoint((None, user)):
+        if user not in (None, "somebody") and users and users.isdisjoint((None, user)):
             yield f"{entry['text']!r} was done by {' or '.join(sorted(users))}, not by {user}"

@@ -26,7 +26,9 @@ from backends.operations.workflows.reboot.preconditions import (
     why_cannot_leave_service,
 )
 from backends.pacemaker.quorum import majority
+from backends.pacemaker.xml import cib_author, parse
 from support.core.clusters import NODES, make_cluster
+from support.pacemaker.cibs import sample
 
 CONNECTION = Resource("charlie", agent="ocf:pacemaker:remote", roles=(("alpha", "Started"),))
 GIVEN_UP = tuple(Failure("charlie", node, "start", 1, "timeout", 0) for node in ("alpha", "bravo"))
@@ -103,3 +105,9 @@ def test_a_remote_node_has_no_vote():
     ids = {"alpha": "1", "bravo": "2"}
     survey = Survey(ids, majority([*ids.values()]), FenceSetup((), {}), {}, (), (), ("charlie",))
     assert survey.lose("charlie") == Loss(("charlie",), quorum=True, remote=("charlie",))
+
+
+def test_a_change_on_a_remote_node_is_not_blamed_on_a_user_of_that_name():
+    cib = parse(sample("cib-remote"), "cibadmin")
+    cib.attrib.update({"update-user": "charlie", "update-client": "crm_resource"})
+    assert str(cib_author(cib)) == "somebody with crm_resource on charlie"
