@@ -114,6 +114,8 @@ class Lab:
             write(lab.base / "remote.txt", " ".join(lab.nodes[nodes - remote :]))
             write(lab.known_hosts, seed.known_hosts(lab.nodes))
             config = seed.ssh_config(lab.nodes, lab.known_hosts, lab.user, is_site=is_site)
+            if is_site:  # Without corosync and crm_node, a node cannot tell its name.
+                config += seed.ssh_config(lab.remote_nodes, lab.known_hosts, lab.user)
             write(lab.ssh_config, config)
             if is_site:
                 write(lab.base / "site", "")
