@@ -160,8 +160,11 @@ def _changes(before: Cluster, after: Cluster) -> Iterator[_Change]:
             "vm-removed", Severity.WARNING, f"{name} was removed from the configuration", name
         )
     remembered = set(before.failures)
+    # Pacemaker hides the failures of an offline node, and forgets them only once it has joined.
+    joining = {node.name for node in before.nodes if node.state is NodeState.OFFLINE}
+    joining &= {node.name for node in after.nodes if node.state is NodeState.PENDING}
     for failure in after.failures:
-        if failure not in remembered:
+        if failure not in remembered and failure.node not in joining:
             yield _Change(
                 "failure",
                 Severity.BAD,
