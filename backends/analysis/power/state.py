@@ -29,7 +29,8 @@ def observe_power(cluster: Cluster, before: Power | None = None) -> Power | None
     if under_way is not None:
         state, is_start = under_way, under_way is PowerState.STARTING
     elif _has_start_begun(cluster):
-        state, is_start = PowerState.INCOMPLETE, True
+        is_asking = cluster.power_runs is None  # The next state has the start's heartbeat, if any.
+        state, is_start = PowerState.STARTING if is_asking else PowerState.INCOMPLETE, True
     elif activity.has_stopped and not _has_ended_early(cluster):
         state, is_start = PowerState.OFF, False
     else:

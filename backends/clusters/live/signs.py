@@ -82,6 +82,8 @@ class Signs:
         """Return the cluster with the life of each record, and of a shutdown or a start."""
         runs = {each.run for each in cluster.records}
         self._is_pacemaker_silent = is_pacemaker_silent(cluster)
+        if self._unsent and not self._is_pacemaker_silent:
+            self._is_due.set()
         if cluster.shutdown and not self._is_pacemaker_silent:
             runs.update(POWER_RUNS)
         else:

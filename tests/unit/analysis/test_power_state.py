@@ -102,6 +102,7 @@ def test_node_that_falls_silent_with_a_guest_stays_unknown():
     [
         ({"power_runs": (SHUTDOWN_RUN,)}, PowerState.STOPPING),
         ({"power_runs": (START_RUN,)}, PowerState.STARTING),
+        ({"power_runs": None, "shutdown": mark("resumed=true")}, PowerState.STARTING),
         ({"vms": (replace(WEB, state=VMState.STOPPING, node="alpha"),)}, PowerState.STOPPING),
     ],
 )
