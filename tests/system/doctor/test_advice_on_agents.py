@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import os
 import re
+import subprocess
 from pathlib import Path
 
 import pytest
 
-from backends.doctor.checks.resource import config, fencing, on_fail, parameters, shutdown
+from backends.doctor.checks.resource import config, fencing, on_fail, parameters, remote, shutdown
 from backends.doctor.checks.resource.fixes import set_for_migrations
 from backends.doctor.checks.storage import cluster_filesystems, disk_fixes, drbd, lvm, suite
 from backends.doctor.checks.storage.disks import PLACES
@@ -17,6 +19,7 @@ from backends.model.cluster import Node, NodeState
 from backends.model.commands.resource_commands import set_meta, set_parameter
 from backends.model.findings import Finding, Fix
 from backends.model.replace import replace
+from backends.model.resources import Resource
 from support.doctor import cases
 from support.doctor.agents import NOT_CONFIGURED, Bench
 from support.pacemaker.cibs import cib, history, nvpairs, vm
@@ -49,6 +52,7 @@ ADVICE = {
     "operations/workflows/adoption/proposal.py": "allow-migrate target-role resource-stickiness",
     "operations/workflows/adoption/removal.py": "is-managed",
     # Of other agents
+    "doctor/checks/resource/remote.py": "reconnect_interval",
     "doctor/checks/storage/drbd.py": "allow-migrate",
     "doctor/checks/storage/drbd_fixes.py": "promoted-max clone-max allow-migrate",
     "doctor/checks/storage/cluster_filesystems.py": "device directory fstype interleave",
@@ -189,6 +193,26 @@ def test_controld_accepts_the_advised_clone(bench: Bench) -> None:
     configure(bench, "")
     bench.follow([cluster_filesystems._start_dlm(cases.make(), "alpha")])
     assert bench.validate("dlm") == ACCEPTED
+
+
+def test_the_advice_for_a_remote_node_only_reloads_its_connection(bench: Bench) -> None:
+    """That agent validates nothing. A restart of the connection would stop the node's guests."""
+
+    def judge() -> list[Finding]:
+        case, connection = cases.make(), Resource("charlie", agent="ocf:pacemaker:remote")
+        nodes = (Node("charlie", "charlie", NodeState.ONLINE),)
+        cluster = replace(case.cluster, nodes=nodes, resources=(connection,))
+        configured = parse_configuration(bench.cib.read_bytes())
+        return [*remote.judge(replace(case, cluster=cluster, configuration=configured))]
+
+    bench.cib.write_bytes((TESTS / "samples/cib-remote.xml").read_bytes())
+    ((fix,),) = (each.fixes for each in judge())
+    subprocess.run(["sh", "-c", *fix.lines], env={**os.environ, "CIB_file": bench.cib}, check=True)
+    plan = subprocess.check_output(["crm_simulate", "--run", "--xml-file", bench.cib], text=True)
+    assert re.findall(r"\* (\w+) +(\w+)", plan.split("Transition Summary")[1]) == [
+        ("Reload", "charlie")
+    ]
+    assert judge() == []
 
 
 def configure_volumes(bench: Bench, given: dict[str, str]) -> None:
