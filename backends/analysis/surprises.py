@@ -60,6 +60,10 @@ class GuestLedger:
         for name in filter(outer._is_excused, self.guests):
             self._causes.setdefault(name, outer._causes[name])
 
+    def forget_failures(self, vm: str) -> None:
+        """Drop the failures of a VM whose migration was only put off."""
+        self.failures = {f: cluster for f, cluster in self.failures.items() if f.resource != vm}
+
     def take(self, cluster: Cluster) -> None:
         previous, self._last = self._last, cluster
         self.failures |= {f: cluster for f in cluster.failures if f not in previous.failures}

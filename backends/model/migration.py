@@ -112,6 +112,13 @@ class Estimate(Struct, frozen=True):
     """Of `virsh migrate`: the one that rules out a forecast."""
     worst: WorstCase | None = None
     """`None` if the size of its memory is not known."""
+    slowest_bytes_per_s: float | None = None
+    """The least that its copy sends if it has the line to itself."""
+    line_bytes_per_s: float | None = None
+    """What the line has carried in earlier migrations."""
+    speed_limit_bytes_per_s: int | None = None
+    timeout_s: float | None = None
+    """The VM's own, of `migrate_to`."""
 
 
 class MigrationResult(Struct, frozen=True):

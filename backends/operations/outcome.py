@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from enum import Enum, auto
 
 from msgspec import Struct
 
@@ -37,6 +38,29 @@ class Claim(Struct, frozen=True, kw_only=True):
     into that entry, and decides the outcome."""
     reboots: bool = False
     """Whether the confirmed plan restarts the guest."""
+    may_retry: bool = False
+    """Whether the move is repeated, alone, if its copy has to give up the link."""
+
+
+class AbortCause(Enum):
+    """Why the supervisor aborts a migration."""
+
+    TARGET_LOST = auto()
+    STALE_REPLICA = auto()
+    NOT_STARTED = auto()
+    """No memory has been sent until shortly before its timeout."""
+    SHARED_LINK = auto()
+    """It has stalled beside other copies, or they have made it late. It may finish alone."""
+    HOPELESS = auto()
+    """It has stalled, or would not finish in time."""
+
+
+class Abort(Struct, frozen=True):
+    """A migration that the supervisor has aborted."""
+
+    target: str | None
+    cause: AbortCause
+    explanation: VmferryError
 
 
 class Outcome(Struct, frozen=True):
@@ -50,7 +74,7 @@ class Outcome(Struct, frozen=True):
     """What its rescue, or the check of its data, has to tell the operator."""
     failed_beside: tuple[str, ...] = ()
     """The other VMs whose migration had failed when this one was guarded."""
-    abort: VmferryError | None = None
+    abort: Abort | None = None
     """Why the supervisor has aborted it."""
 
 

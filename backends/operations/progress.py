@@ -65,6 +65,8 @@ class Progress(Struct, frozen=True):
     """Whether a later report says the same, so that only a verbose output needs it."""
     turn: TurnStep | None = None
     """Set if it reports a step of an operation that takes one node after the other."""
+    wait: str | None = None
+    """Why the VM's migration has not begun, if that has changed; empty for no special reason."""
     gives_up_at: float | None = None
     """When the wait that it reports will end at the latest, by `time.monotonic`."""
 

@@ -20,8 +20,6 @@ KNOWN_COMPLAINTS = {
     "7615 refresh guest-off@7 replica-stale@9": {
         Limit.UNKNOWN_DISKS: ["what is left keeps web1 down"]
     },
-    # DRBD's answer comes 0.45 s before the switch-over, which is too late for the abort.
-    "78 failback replica-stale@9": {Limit.STALE_ARRIVAL: ["web1 ran on stale data"]},
     # web1 is blocked when its move ends. The fencing of its node then restarts it on the target.
     "187 migrate source-stops-services@4 source-silent@5": {Limit.PIN: [UNNAMED_CONSTRAINT]},
     # The shutdown of alpha migrates web2 as soon as the stalled migration of web1 is aborted.

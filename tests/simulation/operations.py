@@ -117,6 +117,21 @@ def _lined_up(world: World, roles: Roles) -> None:
         guest.memory_bytes *= factor
 
 
+def _on_one_link(world: World, roles: Roles) -> None:
+    """The link has become slower than earlier migrations show. So the guests begin together, starve
+    each other, and then wait to have the link to themselves."""
+    _lined_up(world, roles)
+    state = world.state
+    state.migration_limit = None
+    state.configured()
+    for host in state.hosts.values():
+        host.bandwidth_bytes_per_s = 40 << 20
+    for vm in (NEIGHBOUR, DEPENDENT, VM, roles.other):
+        guest = world.guest(vm)
+        guest.memory_bytes = guest.working_set_bytes = 512 << 20
+        guest.dirty_rate_bytes_per_s, guest.migrate_to_timeout_s = 22 << 20, 300.0
+
+
 def _lined_up_at_home(world: World, roles: Roles) -> None:
     _lined_up(world, roles)
     add_homes(world, roles)
@@ -382,6 +397,7 @@ OPERATIONS = {
     "evacuate": _EVACUATION,
     "evacuate-singly": replace(_EVACUATION, line="evacuate {source} --at-once 1"),
     "evacuate-many": replace(_EVACUATION, setup=_lined_up, is_on_drbd=False),
+    "evacuate-busy": replace(_EVACUATION, setup=_on_one_link, is_on_drbd=False),
     "evacuate-homes": replace(_EVACUATION, setup=_lined_up_at_home, is_on_drbd=False),
     "evacuate-standby": replace(_EVACUATION, line="evacuate {source} --standby", has_queue=False),
     "unstandby": Operation(
@@ -449,5 +465,5 @@ OPERATIONS = {
         displaces=VM,
     ),
 }
-DRAWN = [name for name in OPERATIONS if "-home" not in name]
-"""Those that a seed chooses from. Its cluster decides whether the VMs have homes."""
+DRAWN = [name for name in OPERATIONS if "-home" not in name and name != "evacuate-busy"]
+"""Those that a seed chooses from. Its cluster decides which VMs have homes, and which are busy."""

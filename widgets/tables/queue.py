@@ -40,7 +40,8 @@ class QueueTable(KeyedTable):
     def show_queue(self, state: QueueState | None) -> None:
         """Draw this queue; `None`: there is none."""
         self.border_title = summary(state)
-        self.show({item.vm: _row(item) for item in state.items} if state is not None else {})
+        rows = {item.vm: _row(item, state.describe(item)) for item in state.items} if state else {}
+        self.show(rows)
 
 
 def summary(state: QueueState | None) -> Content:
@@ -72,7 +73,7 @@ def summary(state: QueueState | None) -> Content:
     return Content("  ").join([styled("Queue"), how, styled(counts)])
 
 
-def _row(item: QueueItem) -> Row:
+def _row(item: QueueItem, text: str) -> Row:
     mark = MARKS[item.state]
     percent = item.migration.percent if item.migration is not None else None
     filled, empty = bar_parts(percent, 10)
@@ -84,5 +85,5 @@ def _row(item: QueueItem) -> Row:
         Cell(item.move.node),
         Cell(bytes_text(item.memory_bytes), Tone.MUTED),
         Cell(copied, Tone.MOVING),
-        Cell(item.text, mark.tone),
+        Cell(text, mark.tone),
     )

@@ -23,6 +23,10 @@ ALIKE = 4
 SHOWS_RATE_BYTES = 64 * MiB
 """The duration of a smaller copy is mostly that of its setup."""
 RECENT = 5
+BUSY = 0.75
+"""A guest is busy if it dirties this share of what its copy sends."""
+AT_LIMIT = 0.7
+"""A copy that reaches this share of its speed limit is held back by that."""
 
 _SHOWS_RATE_S = 3.0
 _AGENT_S = 0.4
@@ -237,7 +241,7 @@ def _time(copy: Copy, vm: VM, sample: GuestSample) -> _Timing | None:
         usual_s = _overhead_s(copy.memory_bytes, min(sent, most - dirtied))
         sent = min(sent + dirtied, most)
     speed = sent / sending_s
-    is_limited = speed >= 0.7 * limit
+    is_limited = speed >= AT_LIMIT * limit
     line = speed if is_limited else max(speed, min(speed * copy.sharing, link))
     return _Timing(copy, sent, overhead_s / usual_s, line, is_limited)
 

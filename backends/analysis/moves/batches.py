@@ -20,14 +20,14 @@ from backends.model.commands.resource_commands import forbid_migration
 from backends.model.plan import Action, ActionKind, Command
 
 AT_ONCE = 2
-"""How many VMs may leave or enter a node at once if the cluster has no migration-limit."""
+"""How many VMs are expected to share a link if the cluster has no migration-limit."""
 
 Trip = tuple[str, str]
 """Source and target node."""
 
 
 def at_once(cluster: Cluster) -> int:
-    """In how many migrations a node may take part at once."""
+    """In how many migrations a node is expected to take part at once, before a pace is chosen."""
     return cluster.migration_limit or AT_ONCE
 
 
@@ -96,15 +96,16 @@ def move_commands(
     places: Mapping[str, str],
     *,
     alone: Collection[str] = (),
+    limit: int | None = None,
     keep: bool = False,
 ) -> tuple[Command, ...]:
-    """The exact commands that move these VMs to these nodes. `alone`: the VMs that the move
-    restarts. `keep`: leave the constraints of the moves in place."""
+    """The exact commands that move these VMs to these nodes. `alone`: those that the move restarts,
+    or that need the link. `limit`: how many migrate at once. `keep`: leave their constraints."""
     vms = {vm.id: vm for vm in map(cluster.vm, places) if vm is not None}
     trips = {name: (vm.node or places[name], places[name]) for name, vm in vms.items()}
     apart = {name for name, vm in vms.items() if needs_own_batch(vm) or lifts_ban(vm, places[name])}
     commands = []
-    for wave in group_into_writes(cluster, trips, {*alone, *apart}, at_once(cluster)):
+    for wave in group_into_writes(cluster, trips, {*alone, *apart}, limit or at_once(cluster)):
         targets = {name: places[name] for name in wave}
         for name, target in targets.items():
             if ran_on_before(vms[name], target):

@@ -51,6 +51,12 @@ class CopyMeter:
         rate = self._measure_steady_rate(migration)
         self.is_too_slow = rate is not None and cannot_arrive(migration, rate, self._unsent_bytes)
 
+    def restart(self) -> None:
+        """Judge the copy only from now on, since it has got more of the link."""
+        self.stalled_s, self._stuck_bytes, self.is_too_slow = 0.0, 0, False
+        while len(self._rates) > 1:
+            self._rates.popleft()
+
     def _measure_stall(self, migration: Migration, pause_ms: int) -> None:
         count, effort = migration.counts[-1], (pause_ms, migration.throttle_percent)
         if effort != self._effort:

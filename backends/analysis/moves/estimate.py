@@ -12,6 +12,7 @@ from collections import defaultdict
 from collections.abc import Collection, Sequence
 
 from backends.analysis.moves.basis import (
+    BUSY,
     Copy,
     dirtied_share,
     find_basis,
@@ -19,7 +20,7 @@ from backends.analysis.moves.basis import (
     used_bytes,
 )
 from backends.analysis.moves.batches import batches
-from backends.analysis.moves.lanes import fill_lanes
+from backends.analysis.moves.lanes import fill_stages
 from backends.analysis.moves.worst_case import (
     ONE_STREAM,
     SHORTEST_TIMEOUT_S,
@@ -40,8 +41,6 @@ from backends.model.text import bytes_text, rate_text, some_of, span_text
 
 PARALLEL = "--parallel --parallel-connections 4"
 
-_NEAR = 0.75
-"""A guest is busy if it dirties this share of the measured speed."""
 _BESIDES_S = 3
 """What vmferry and Pacemaker need before and after copies that run together."""
 _SHORTEST_PAUSE_MS = 10
@@ -76,6 +75,8 @@ def estimate_migration(
         dirty_rate_bytes_per_s=dirty,
         link_bytes_per_s=link,
         resident_bytes=sample.resident_bytes,
+        speed_limit_bytes_per_s=speed_limit_bytes_per_s(vm),
+        timeout_s=vm.migrate_to_timeout_s,
     )
     if not vm.memory_bytes:
         return replace(estimate, option=_find_unpredictable(vm, None))
@@ -84,11 +85,20 @@ def estimate_migration(
     ceiling = min(filter(None, (link, speed_limit_bytes_per_s(vm))), default=None)
     speed = basis.bytes_per_s if basis else ceiling
     option = _find_unpredictable(vm, worst.duration_s if speed else None)
-    estimate = replace(estimate, copied_bytes=size, bytes_per_s=speed, option=option, worst=worst)
+    alone = find_worst_case(vm, target, sample, results, basis, max_pause_ms, sharing=1)
+    estimate = replace(
+        estimate,
+        copied_bytes=size,
+        bytes_per_s=speed,
+        option=option,
+        worst=worst,
+        slowest_bytes_per_s=alone.bytes_per_s,
+        line_bytes_per_s=basis.line_bytes_per_s if basis else None,
+    )
     if option or speed is None:
         return estimate
     in_pause = speed * max_pause_ms / 1000
-    if dirty and size > in_pause and dirty >= (_NEAR if basis else 1) * speed:
+    if dirty and size > in_pause and dirty >= (BUSY if basis else 1) * speed:
         # At best, the guest writes the pages of the sampled second again and again.
         is_hopeless = dirty >= speed and dirty > in_pause
         return replace(estimate, is_busy=True, finishes=False if is_hopeless else None)
@@ -143,13 +153,12 @@ def estimate_total_s(
         trips = {vm: (each.source, each.target) for vm, each in leaving.items()}
         seconds = {vm: each.expected_s or 0 for vm, each in leaving.items()}
         paced = {vm: trips.pop(vm) for vm in leaving if vm in independent}
-        writes = [[[vm] for vm in batch] for batch in batches(trips, alone, at_once)]
-        if paced:
-            writes.append(fill_lanes(paced, seconds, at_once))
-        for lanes in writes:
+        stages = [[[vm] for vm in batch] for batch in batches(trips, alone, at_once)]
+        total_s += _BESIDES_S * (len(stages) + bool(paced))
+        for lanes in (*stages, *fill_stages(paced, seconds, at_once, alone)):
             longest_s = max(sum(seconds[vm] for vm in lane) for lane in lanes)
             line_s = sum(leaving[vm].line_s for lane in lanes for vm in lane)
-            total_s += _BESIDES_S + max(longest_s, line_s)
+            total_s += max(longest_s, line_s)
     return total_s
 
 
@@ -158,8 +167,9 @@ def fit_options(vm: VM, estimate: Estimate) -> tuple[str, ...]:
     own = vm.settings.migrate_options
     if own is None or (worst := estimate.worst) is None:
         return ()
-    # QEMU begins to throttle a guest that dirties half as much as is sent.
-    busy = estimate.is_busy or (estimate.dirty_rate_bytes_per_s or 0) > worst.bytes_per_s / 2
+    # A guest that would finish with the line to itself gets that, and is not throttled.
+    slowest = estimate.slowest_bytes_per_s or worst.bytes_per_s
+    busy = estimate.is_busy or (estimate.dirty_rate_bytes_per_s or 0) > BUSY * slowest
     throttles = busy and AUTO_CONVERGE not in own and "--postcopy" not in own
     has_spare_link = (estimate.link_bytes_per_s or 0) > 1.5 * ONE_STREAM[1]
     splits = (

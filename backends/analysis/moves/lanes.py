@@ -1,17 +1,35 @@
 """Pace the migrations of one write, so that the next begins as soon as one has ended. Pure.
 
-A lane is a row of VMs that migrate one after the other. Orders of the kind `Serialize` tell
-Pacemaker about it.
+A lane is a row of VMs that migrate one after the other. A stage is the lanes that run side by side;
+a VM that needs the link to itself has a stage of its own. Orders of the kind `Serialize` tell
+Pacemaker about both.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from itertools import pairwise
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from itertools import groupby, pairwise
 
 from backends.analysis.moves.batches import Trip
 
 Lane = list[str]
+
+
+def split_stages(vms: Iterable[str], alone: Collection[str]) -> list[list[str]]:
+    """Group the neighbours that may share the link."""
+    return [[*stage] for _, stage in groupby(vms, lambda vm: vm if vm in alone else None)]
+
+
+def fill_stages(
+    trips: Mapping[str, Trip], sizes: Mapping[str, float], limit: int, alone: Collection[str]
+) -> list[list[Lane]]:
+    """Return the lanes of each stage, up to the first VM that fits into none."""
+    stages = []
+    for vms in split_stages(trips, alone):
+        stages.append(fill_lanes({vm: trips[vm] for vm in vms}, sizes, limit))
+        if sum(map(len, stages[-1])) < len(vms):
+            break
+    return stages
 
 
 def fill_lanes(trips: Mapping[str, Trip], sizes: Mapping[str, float], limit: int) -> list[Lane]:
@@ -43,15 +61,19 @@ def _fits(
     return True
 
 
-def find_turns(lanes: Sequence[Lane], limit: int, migration_limit: int | None) -> dict[str, str]:
-    """Return the VM for which each VM waits. The first of a lane waits for none.
+def find_turns(
+    stages: Sequence[Sequence[Lane]], sizes: Mapping[str, float], *, pacemaker_paces: bool
+) -> dict[str, str]:
+    """Return the VM for which each VM waits. A stage waits for the longest lane of the one before.
 
-    If the cluster's `migration-limit` is the limit, Pacemaker fills each free slot itself, which
-    needs no estimate. Then the orders only choose the VMs that begin.
+    `pacemaker_paces`: the cluster's `migration-limit` is the limit. Pacemaker then fills each free
+    slot of the last stage itself, which needs no estimate. The orders only choose who begins.
     """
-    pacemaker_paces = limit > 1 and limit == migration_limit
     turns = {}
-    for lane in lanes:
-        for previous, vm in pairwise(lane):
-            turns[vm] = lane[0] if pacemaker_paces else previous
+    for before, lanes in zip((None, *stages), stages, strict=False):
+        for lane in lanes:
+            if before is not None:
+                turns[lane[0]] = max(before, key=lambda each: sum(sizes[vm] for vm in each))[-1]
+            for previous, vm in pairwise(lane):
+                turns[vm] = lane[0] if pacemaker_paces and lanes is stages[-1] else previous
     return turns

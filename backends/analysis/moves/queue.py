@@ -7,9 +7,10 @@ from enum import StrEnum
 from itertools import groupby, pairwise
 from statistics import fmean
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from backends.analysis.moves.batches import Trip, batches
+from backends.analysis.moves.pace import Pace
 from backends.model.cluster import Migration
 from backends.model.plan import ActionKind, Verdict, VerdictKind
 from backends.model.replace import replace
@@ -116,7 +117,9 @@ class QueueState(Struct, frozen=True):
 
     items: tuple[QueueItem, ...]
     limit: int = 1
-    """How many VMs may leave or enter a node at once."""
+    """The most VMs that may leave or enter a node at once."""
+    pace: Pace = field(default_factory=Pace)
+    """How they share the link within that limit."""
     paused: bool = False
     stopped: str | None = None
     """Why no more moves start; `None` if they may."""
@@ -141,6 +144,11 @@ class QueueState(Struct, frozen=True):
 
     def item(self, vm: str) -> QueueItem:
         return next(item for item in self.items if item.vm == vm)
+
+    def describe(self, item: QueueItem) -> str:
+        """Return the progress of a move, or why it waits, has failed or was skipped."""
+        is_waiting = item.state is ItemState.QUEUED and not self.paused
+        return item.text or (self.pace.explain_wait(item.vm) if is_waiting else "")
 
     def with_item(self, item: QueueItem) -> QueueState:
         return self._with(item if old.vm == item.vm else old for old in self.items)

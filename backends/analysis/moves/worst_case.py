@@ -14,6 +14,7 @@ from msgspec import Struct
 
 from backends.analysis.moves.basis import (
     ALIKE,
+    AT_LIMIT,
     RECENT,
     SHOWS_RATE_BYTES,
     Basis,
@@ -122,8 +123,8 @@ def _choose_results(
 
 
 def _ran_at_limit(result: MigrationResult) -> bool:
-    limit = result.speed_limit_bytes_per_s
-    return bool(limit and result.sent_bytes >= 0.7 * limit * (result.duration_s - _SETUP_S[1]))
+    limit, sending_s = result.speed_limit_bytes_per_s, result.duration_s - _SETUP_S[1]
+    return bool(limit and result.sent_bytes >= AT_LIMIT * limit * sending_s)
 
 
 def _list_paces(

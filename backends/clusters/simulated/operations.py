@@ -281,7 +281,8 @@ def _send_memory(
     if copy is None or source is None or target is None:
         return False
     link = min(state.hosts[n].bandwidth_bytes_per_s / max(1, links[n]) for n in (source, target))
-    rate = min(link, guest.migration_speed_bytes_per_s or link)
+    limit = guest.migration_speed_bytes_per_s or link
+    rate = min(link, limit, state.hosts[source].stream_bytes_per_s)
     copy.dirty_rate_bytes_per_s = 0.0 if guest.paused else guest.dirty_rate_bytes_per_s
     copy.downtime_limit_s = guest.downtime_limit_s
     copy.advance(seconds, rate)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import random
 from collections.abc import Iterable, Iterator
 from copy import copy
@@ -111,6 +112,8 @@ class Host(Struct):
     cpus: int
     memory_bytes: int
     bandwidth_bytes_per_s: float
+    stream_bytes_per_s: float = math.inf
+    """The most that one copy gets of it, as on a bond."""
     alive: bool = True
     online: bool = True
     pending: bool = False

@@ -20,6 +20,7 @@ from backends.operations.checklist.trips import (
     Trip,
     arrive,
     close_trip,
+    explain_wait,
     follow,
     observe_trip,
     plan_trip,
@@ -155,7 +156,9 @@ def _advance_vm(checklist: Checklist, progress: Progress, vm: VM, cluster: Clust
             return checklist
         trip = plan_trip(vm, unplanned.target, may_stop=vm.id in checklist.may_stop)
         trip = replace(trip, source=unplanned.source)
-    if node := _find_arrival(progress):
+    if progress.wait is not None:
+        trip = explain_wait(trip, progress.wait)
+    elif node := _find_arrival(progress):
         trip = arrive(trip, vm, node, progress.result)
     elif progress.migration and not trip.status.has_ended:
         trip = follow(trip, progress.migration)

@@ -26,6 +26,8 @@ class Trip(Item, frozen=True):
     was_live: bool = False
     """Whether it has arrived without a restart."""
     result: MigrationResult | None = None
+    wait: str = ""
+    """Why its migration has not begun, if there is a special reason."""
     wanted: str | None = None
     """The node that was confirmed for it; `None` if any other node will do."""
 
@@ -38,11 +40,17 @@ def plan_trip(vm: VM, target: str | None, *, may_stop: bool) -> Trip:
 def follow(trip: Trip, migration: Migration) -> Trip:
     """Return the line of a VM that migrates, or that Pacemaker has queued."""
     if migration.phase is Phase.WAITING:
-        return _with_status(trip, Status.WAITING, "waiting")
+        return _with_status(trip, Status.WAITING, trip.wait or "waiting")
     active = _with_status(trip, Status.ACTIVE, migration.activity)
     is_way_back = migration.target == trip.source
     target = trip.target if is_way_back else migration.target or trip.target
     return replace(active, target=target, migration=migration, has_begun=True)
+
+
+def explain_wait(trip: Trip, wait: str) -> Trip:
+    """Return the line of a VM with a new reason for its wait."""
+    trip = replace(trip, wait=wait)
+    return replace(trip, text=wait or "waiting") if trip.status is Status.WAITING else trip
 
 
 def arrive(trip: Trip, vm: VM, node: str, result: MigrationResult | None) -> Trip:
@@ -72,7 +80,8 @@ def observe_trip(trip: Trip, cluster: Cluster) -> Trip:
         return _with_status(trip, Status.ACTIVE, _describe_state(vm))
     if vm.node == trip.source:
         has_turned_back = trip.status is Status.ACTIVE
-        return _with_status(trip, Status.WAITING, _describe_state(vm)) if has_turned_back else trip
+        text = trip.wait if trip.wait and not vm.maintenance else _describe_state(vm)
+        return _with_status(trip, Status.WAITING, text) if has_turned_back else trip
     if trip.may_stop and was_started(trip.calls, vm):
         return arrive(trip, vm, vm.node, None)
     # Only the operation can say that it went well.

@@ -21,6 +21,7 @@ from backends.analysis.moves.basis import (
 from backends.analysis.moves.batches import at_once
 from backends.analysis.moves.convergence import pause_budget_ms
 from backends.analysis.moves.estimate import estimate_migration
+from backends.analysis.moves.pace import Pace, choose_pace, find_limit
 from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.cluster import VM
@@ -99,6 +100,21 @@ async def estimate_migrations(
         )
         for (vm, target), sample in zip(trips, samples, strict=True)
     )
+
+
+async def measure_pace(
+    backend: Backend,
+    journal: Journal,
+    targets: Mapping[str, str],
+    policy: MigrationPolicy,
+    limit: int | None = None,
+) -> Pace:
+    """Measure the guests, and return the pace at which their moves begin. `limit`: the operator's
+    own for how many leave a node at once."""
+    vms = filter(None, map(backend.cluster.vm, targets))
+    trips = [(vm, targets[vm.id]) for vm in vms if vm.node and vm.live_migration.possible]
+    found = await estimate_migrations(backend, journal, trips, policy, limit) if trips[1:] else ()
+    return choose_pace(found, find_limit(backend.cluster, limit))
 
 
 async def sample_guests(backend: Backend, vms: Sequence[VM]) -> None:

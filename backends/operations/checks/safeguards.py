@@ -61,6 +61,7 @@ class Safeguard(Struct, frozen=True):
     dependents: tuple[str, ...] = ()
     """The resources that Pacemaker would stop while the VM is blocked."""
     resident_bytes: int | None = None
+    dirty_rate_bytes_per_s: int | None = None
     obstacle: str | None = None
     """Why it cannot be protected."""
 
@@ -207,6 +208,7 @@ async def derive_safeguards(
             protect=is_wanted and obstacle is None,
             dependents=dependents[vm.id],
             resident_bytes=forecast.resident_bytes,
+            dirty_rate_bytes_per_s=forecast.dirty_rate_bytes_per_s,
             obstacle=obstacle,
         )
         if terms.policy.tune and vm.id not in denied and vm.settings.migrate_to is not None:

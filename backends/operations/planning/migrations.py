@@ -6,8 +6,8 @@ from collections.abc import Awaitable, Iterator
 from functools import partial
 
 from backends.aio.threads import run_in_thread
-from backends.analysis.moves.batches import at_once
 from backends.analysis.moves.estimate import about
+from backends.analysis.moves.pace import choose_pace, describe_alone, find_limit
 from backends.backend import Backend
 from backends.model.consent import MigrationTerms
 from backends.model.effects import moved_by
@@ -48,13 +48,15 @@ async def add_safeguards(draft: Proposal[P], reading: Awaitable[object]) -> Prop
     )
     safeguards = await derive_safeguards(backend, terms, forecasts, moved_by(work.commands))
 
-    limit = draft.migrations.at_once or at_once(backend.cluster)
-    if len(safeguards.vms) > limit:
+    # Only a queue of moves sets a pace. Pacemaker makes other migrations as it sees fit.
+    queued = [each for each in forecasts if each.vm in safeguards.moved]
+    pace = choose_pace(queued, find_limit(backend.cluster, draft.migrations.at_once))
+    if len(queued) > (1 if pace.alone else pace.at_once):
         await reading  # It finds out which VMs are on DRBD.
-    pacing = await find_pacing(backend, safeguards, limit)
+    pacing = await find_pacing(backend, safeguards, pace)
     pacing = pacing.without(_list_entangled(draft))
     shown = _limit_to_turns(safeguards, work)
-    outlook = describe_safeguards(backend.cluster, shown, context.policy, limit, pacing.sizes)
+    outlook = describe_safeguards(backend.cluster, shown, context.policy, pace, pacing.sizes)
     terms = replace(terms, risks=list_known_risks(safeguards))
 
     try:
@@ -74,6 +76,8 @@ async def add_safeguards(draft: Proposal[P], reading: Awaitable[object]) -> Prop
         work=replace(work, commands=commands),
         migrations=replace(draft.migrations, terms=terms, safeguards=safeguards, outlook=outlook),
     )
+    if why_alone := describe_alone(pace, queued):
+        draft = replace(draft, briefing=draft.briefing.plus(forecast=[why_alone]))
     return _add_outlook_to_briefing(draft).with_warnings(*storage, *failures)
 
 

@@ -14,6 +14,7 @@ from backends.analysis.moves.estimate import (
     estimate_text,
     estimate_total_s,
 )
+from backends.analysis.moves.pace import Pace
 from backends.model.cluster import Cluster
 from backends.model.migration import AUTO_CONVERGE, MigrationPolicy, pause_text
 from backends.model.text import some_of
@@ -44,13 +45,12 @@ def describe_safeguards(
     cluster: Cluster,
     safeguards: Safeguards,
     policy: MigrationPolicy,
-    limit: int,
+    pace: Pace,
     independent: Collection[str],
 ) -> Outlook:
     """Describe the migrations' duration, temporary settings and risks for the operator.
 
-    `limit`: how many VMs may leave a node at once. `independent`: the VMs that may begin as soon as
-    any other has arrived.
+    `independent`: the VMs that may begin as soon as any other has arrived.
     """
     if not safeguards.vms:
         return Outlook()
@@ -67,7 +67,7 @@ def describe_safeguards(
     blocking = with_on_fail_block(cluster, safeguards.protected)
     alone = {vm.id for vm in blocking.vms if needs_own_batch(vm)} | safeguards.tied
     return Outlook(
-        total_s=estimate_total_s(forecasts, alone, limit, independent),
+        total_s=estimate_total_s(forecasts, alone | pace.alone, pace.at_once, independent),
         notes=tuple(notes),
         routine=tuple(routine),
         warnings=tuple(_list_warnings(safeguards, policy, exposed)),

@@ -9,11 +9,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import takewhile
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from backends.analysis.moves.batches import Trip, needs_own_batch
 from backends.analysis.moves.histories import list_deletions
-from backends.analysis.moves.lanes import fill_lanes, find_turns
+from backends.analysis.moves.lanes import fill_stages, find_turns
+from backends.analysis.moves.pace import Pace
 from backends.backend import Backend
 from backends.model.cluster import Cluster
 from backends.model.commands import constraint_commands, edit_marks, history_commands
@@ -32,15 +33,14 @@ class Pacing(Struct, frozen=True):
 
     sizes: Mapping[str, int] = {}
     """The bytes to copy for each independent VM. Only these VMs may wait in the CIB."""
-    limit: int = 1
-    """How many VMs may leave or enter a node at once."""
+    pace: Pace = field(default_factory=Pace)
     migration_limit: int | None = None
     """Pacemaker's own `migration-limit`, if it has one."""
 
     def without(self, vms: Collection[str]) -> Pacing:
         """Return a copy in which these VMs' moves may not be queued in the CIB ahead of time."""
         sizes = {vm: size for vm, size in self.sizes.items() if vm not in vms}
-        return Pacing(sizes, self.limit, self.migration_limit)
+        return Pacing(sizes, self.pace, self.migration_limit)
 
     def join(self, batches: Iterable[Mapping[str, Trip]]) -> tuple[list[str], dict[str, str]]:
         """Merge the leading batches of independent moves, so that they can share one CIB write.
@@ -59,22 +59,23 @@ class Pacing(Struct, frozen=True):
                 break
             trips |= batch
             batch_ends.append(len(trips))
-        lanes = fill_lanes(trips, self.sizes, self.limit)
+        at_once = self.pace.at_once
+        stages = fill_stages(trips, self.sizes, at_once, self.pace.alone)
         # The lanes may not take all VMs, and a batch is never split.
-        taken = sum(len(lane) for lane in lanes)
+        taken = sum(len(lane) for lanes in stages for lane in lanes)
         whole = [end for end in batch_ends if end <= taken]
         if len(whole) < 2:
             return [], {}
         vms = [*trips][: whole[-1]]
-        turns = find_turns(lanes, self.limit, self.migration_limit)
+        turns = find_turns(stages, self.sizes, pacemaker_paces=1 < at_once == self.migration_limit)
         turns = {vm: turns[vm] for vm in vms if vm in turns}
         return (vms, turns) if turns else ([], {})
 
 
-async def find_pacing(backend: Backend, safeguards: Safeguards, limit: int) -> Pacing:
+async def find_pacing(backend: Backend, safeguards: Safeguards, pace: Pace) -> Pacing:
     """Find the VMs whose moves may be queued in the CIB ahead of time: a failed migration stops no
     guest, and no DRBD replica has to be checked first."""
-    if limit == 1 and backend.cluster.migration_limit != 1:
+    if pace.at_once == 1 and backend.cluster.migration_limit != 1:
         return Pacing()  # Whoever asks for one at a time wants each checked before the next begins.
     cluster = safeguards.apply_to(backend.cluster)
     sizes = {}
@@ -89,7 +90,7 @@ async def find_pacing(backend: Backend, safeguards: Safeguards, limit: int) -> P
         sizes[vm.id] = each.resident_bytes or vm.memory_bytes or 1
     if safeguards.doubt is not None or not await _may_serialize(backend, [*sizes]):
         return Pacing()
-    return Pacing(sizes, min(limit, cluster.migration_limit or limit), cluster.migration_limit)
+    return Pacing(sizes, pace, cluster.migration_limit)
 
 
 def _may_be_on_drbd(backend: Backend, vm: str) -> bool:

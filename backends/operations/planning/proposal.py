@@ -128,7 +128,7 @@ class Migrations(Struct, frozen=True, kw_only=True):
     protected: tuple[str, ...] = ()
     """The VMs that first get a permanent `on-fail=block`."""
     at_once: int | None = None
-    """How many VMs may leave a node at the same time, if not as many as usual."""
+    """The operator's limit for how many VMs leave a node at the same time."""
     terms: MigrationTerms = DEFAULT_TERMS
     """The policy and the risks that the operator confirms with the plan."""
     safeguards: Safeguards = _NO_SAFEGUARDS

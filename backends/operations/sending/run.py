@@ -119,6 +119,9 @@ class Supervision(Protocol):
     def list_setbacks(self) -> list[Setback]:
         """Return the migration failures that `follow` has not returned to a caller."""
 
+    def forget_abort(self, vm: str) -> None:
+        """Leave this VM's aborted migration out of the result, since its move is repeated."""
+
 
 class Run(ConsentChecker, frozen=True, kw_only=True):
     """One confirmed operation. Its parts get copies, with their own journal entries and consent."""

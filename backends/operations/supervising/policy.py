@@ -11,13 +11,14 @@ from enum import Enum, auto
 from msgspec import Struct
 
 from backends.analysis.moves.convergence import allowed_pause_ms, must_abort
+from backends.analysis.moves.link import is_starved, must_give_way
 from backends.analysis.moves.outcome import MoveOutcome, is_preferred_on
 from backends.analysis.preconditions import unprotected
 from backends.model.cluster import VM, Cluster, Migration, NodeState, Phase
 from backends.model.replace import replace
 from backends.operations.checks.on_fail_block import needs_block
 from backends.operations.checks.safeguards import Safeguard
-from backends.operations.outcome import Claim
+from backends.operations.outcome import AbortCause, Claim
 from backends.operations.supervising.rescue.recovery import blocking_migration
 
 
@@ -79,15 +80,6 @@ BEFORE_OUTCOME = RESCUES | {Step.ABORT, Step.CHECK_ARRIVAL}
 """The steps that have to end before the outcome is known."""
 
 
-class AbortCause(Enum):
-    """Why the supervisor aborts a migration."""
-
-    TARGET_LOST = auto()
-    STALE_REPLICA = auto()
-    HOPELESS = auto()
-    """It has stalled, or would not finish in time."""
-
-
 class Copy(Struct, frozen=True):
     """What has been seen of one memory copy, and done about it."""
 
@@ -100,6 +92,10 @@ class Copy(Struct, frozen=True):
     stale_replica: str | None = None
     """Why the target's DRBD replica is not current, if that has been found."""
     is_being_aborted: bool = False
+    rivals: tuple[Migration, ...] = ()
+    """The copies that take a part of the link from it now."""
+    shared_with: frozenset[str] = frozenset()
+    """The VMs whose copies have done so at any time."""
 
 
 class Situation(Struct, frozen=True, kw_only=True):
@@ -281,8 +277,19 @@ def why_abort(now: Situation, copy: Copy, migration: Migration) -> AbortCause | 
         return None  # A copy that an operator has guarded may take as long as it needs.
     # If its timeout would harm a dependent, the VM is judged as if it had no protection.
     timed = vm if _fails_harmlessly(now) else replace(vm, migrate_to_on_fail=None)
-    is_hopeless = copy.is_too_slow or must_abort(timed, migration, copy.stalled_s)
-    return AbortCause.HOPELESS if is_hopeless else None
+    stalled_s = copy.stalled_s
+    may_retry = now.claim is not None and now.claim.may_retry and _fails_harmlessly(now)
+    if may_retry and is_starved(migration, copy.rivals, now.safeguard.dirty_rate_bytes_per_s):
+        if must_give_way(migration, copy.rivals):
+            return AbortCause.SHARED_LINK
+        stalled_s = 0.0  # It gets the link when the others have arrived, or given way.
+    if not (copy.is_too_slow or must_abort(timed, migration, stalled_s)):
+        return None
+    if migration.preparation is not None:
+        return AbortCause.NOT_STARTED
+    has_stalled_alone = migration.stalled and not copy.rivals
+    is_own_fault = has_stalled_alone or not copy.shared_with
+    return AbortCause.HOPELESS if is_own_fault else AbortCause.SHARED_LINK
 
 
 def _fails_harmlessly(now: Situation) -> bool:

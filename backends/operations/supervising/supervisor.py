@@ -206,6 +206,12 @@ class Supervisor:
         """Return the migration failures that `follow` has not returned to a caller."""
         return [setback for vm in self._vms.values() for setback in vm.list_setbacks()]
 
+    def forget_abort(self, vm: str) -> None:
+        """Leave this VM's aborted migration out of the result, since its move is repeated."""
+        self._vms[vm].forget_abort()
+        if self.ledger is not None:
+            self.ledger.forget_failures(vm)
+
     async def stop(self) -> None:
         """Cancel the loop and its workers. Migrations go on in the cluster."""
         self._is_stopped = True
@@ -255,7 +261,7 @@ class Supervisor:
                 progress = _describe_progress(cluster, vm, supervised.claim.target, ahead)
                 self._report_news(supervised, None, progress)
             if cluster.stale_pacemaker() is not None:
-                supervised.observe(cluster, vm, running)
+                supervised.observe(cluster, vm, running, self._list_ending())
                 continue  # No step rests on an old state.
             hazard = None
             if self._untracked.is_untracked(cluster, vm):
@@ -270,7 +276,9 @@ class Supervisor:
         """Begin steps for one VM until the policy has no further one."""
         while True:
             resting = self._list_resting(vm.id)
-            seen = supervised.observe(cluster, vm, self._list_running(supervised))
+            seen = supervised.observe(
+                cluster, vm, self._list_running(supervised), self._list_ending()
+            )
             now = replace(seen, hazard=hazard, resting=resting)
             step = next_step(now)
             if step is None:
@@ -303,6 +311,10 @@ class Supervisor:
     def _list_running(self, supervised: SupervisedVM) -> list[Step]:
         """Return the steps that have begun for this VM, and not ended."""
         return [step for owner, step in self._workers.values() if owner is supervised]
+
+    def _list_ending(self) -> list[str]:
+        """Return the VMs whose copies are being aborted."""
+        return [each.id for each in self._vms.values() if each.is_being_aborted]
 
     def _list_resting(self, vm: str) -> list[Step]:
         """Return the steps that have ended too recently to be repeated for this VM."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import shlex
 import time
 from collections.abc import Collection, Coroutine, Sequence
 from contextlib import suppress
@@ -16,6 +17,7 @@ from backends.analysis.moves.convergence import (
     explain_abort,
     first_pause_ms,
 )
+from backends.analysis.moves.link import list_rivals
 from backends.analysis.moves.outcome import MoveOutcome, outcome_so_far
 from backends.analysis.op_history import calls, failed_migration, runs_on_after_failure
 from backends.model.change import Hold
@@ -26,18 +28,17 @@ from backends.model.migration import DEFAULT_MAX_PAUSE_MS
 from backends.model.plan import Action
 from backends.model.record import Life
 from backends.model.replace import replace
-from backends.model.text import with_reason
+from backends.model.text import some_of, with_reason
 from backends.operations.checks.bystanders import is_active
 from backends.operations.checks.hold_release import list_held, prevents_failover
 from backends.operations.checks.measurements import read_pause_ms, record_result
 from backends.operations.checks.safeguards import Safeguard
-from backends.operations.outcome import Claim, Outcome, Setback, note_setbacks
-from backends.operations.progress import Stage
+from backends.operations.outcome import Abort, AbortCause, Claim, Outcome, Setback, note_setbacks
+from backends.operations.progress import Stage, note
 from backends.operations.sending.run import Run
 from backends.operations.states import is_busy, require_vm
 from backends.operations.supervising.policy import (
     RESCUES,
-    AbortCause,
     Copy,
     Situation,
     State,
@@ -62,13 +63,6 @@ class _Claimant(Struct, frozen=True):
     run: Run
     claim: Claim
     outcome: asyncio.Future[Outcome]
-
-
-class _Abort(Struct, frozen=True):
-    """A migration that the supervisor has aborted."""
-
-    target: str | None
-    explanation: VmferryError
 
 
 class _QuietTime:
@@ -115,7 +109,7 @@ class SupervisedVM:
         self._claimant: _Claimant | None = None
         self._outcome = Outcome(vm.id, MoveOutcome.UNDERWAY)
         self._setbacks: list[Setback] = []
-        self._last_abort: _Abort | None = None
+        self._last_abort: Abort | None = None
 
     @property
     def _safeguard(self) -> Safeguard | None:
@@ -165,11 +159,18 @@ class SupervisedVM:
             return [*self._setbacks]  # It has arrived in spite of the abort.
         return [Setback(abort.explanation, {}, is_cause=True), *self._setbacks]
 
-    def _find_abort(self) -> VmferryError | None:
+    def forget_abort(self) -> None:
+        """Count the last abort as no setback, since the move is repeated."""
+        self._last_abort = None
+
+    @property
+    def is_being_aborted(self) -> bool:
+        """Whether its copy runs, but is about to end."""
+        return self._copy is not None and self._copy.is_being_aborted
+
+    def _find_abort(self) -> Abort | None:
         """Return why the supervisor has aborted the VM's latest migration, if it has."""
-        if self._last_abort is None or self.id not in self.run.supervisor.aborted:
-            return None
-        return self._last_abort.explanation
+        return self._last_abort if self.id in self.run.supervisor.aborted else None
 
     def _record_failure(self, error: VmferryError, *, is_claimed: bool) -> None:
         """Keep an error for the move that awaits this VM (`is_claimed`), or else for the
@@ -181,9 +182,11 @@ class SupervisedVM:
 
     # Observing
 
-    def observe(self, cluster: Cluster, vm: VM, running: Collection[Step]) -> Situation:
+    def observe(
+        self, cluster: Cluster, vm: VM, running: Collection[Step], ending: Collection[str]
+    ) -> Situation:
         """Update the VM's state from that of the cluster, and return its situation. `running`: the
-        steps that have begun for it, and not ended."""
+        steps that have begun for it, and not ended. `ending`: the VMs that are being aborted."""
         quiet_s = self._quiet.measure_s(cluster, vm)
         migration = cluster.migration(vm.id)
         if migration is None or (self._copy and self._copy.source != migration.source):
@@ -191,7 +194,8 @@ class SupervisedVM:
         if self._copy is None:
             self._state = self._judge_state(vm, migration, running)
         if migration is not None and migration.phase is Phase.COPYING:
-            self._measure_copy(vm, migration)
+            lasting = (each for each in cluster.migrations if each.vm not in ending)
+            self._measure_copy(vm, migration, list_rivals(vm, migration, lasting))
         others = (r for r in cluster.records if r.resource == vm.id and r.run != self.run.life.run)
         return Situation(
             cluster=cluster,
@@ -225,13 +229,17 @@ class SupervisedVM:
         if self._copy is not None:
             self._state = state
 
-    def _measure_copy(self, vm: VM, migration: Migration) -> None:
+    def _measure_copy(self, vm: VM, migration: Migration, rivals: tuple[Migration, ...]) -> None:
         """Sample the migration's progress, and note whether it has stalled or is too slow."""
         if self._copy is None or self._meter is None:
             resident_bytes = self._safeguard.resident_bytes if self._safeguard else None
             self._copy = Copy(migration.source, first_pause_ms(vm))
             self._meter = CopyMeter(vm, resident_bytes)
+        if len(rivals) < len(self._copy.rivals):
+            self._meter.restart()
         self._meter.take(migration, self._copy.pause_ms)
+        shared_with = self._copy.shared_with.union(each.vm for each in rivals)
+        self._update_copy(rivals=rivals, shared_with=shared_with)
         self._update_copy(stalled_s=self._meter.stalled_s, is_too_slow=self._meter.is_too_slow)
 
     def _update_copy(self, **facts: Any) -> None:
@@ -315,11 +323,15 @@ class SupervisedVM:
         self, step: Step, now: Situation, copy: Copy, migration: Migration
     ) -> StepWork:
         """Note why the migration is given up, and return the coroutine that aborts it."""
-        cause = why_abort(now, copy, migration)
+        cause = why_abort(now, copy, migration) or AbortCause.HOPELESS
+        if cause is AbortCause.SHARED_LINK and now.claim and now.claim.may_retry:
+            beside = some_of(sorted(copy.shared_with))
+            text = f"{self.id} is too slow beside {beside}, and will migrate alone afterwards"
+            self.claiming_run.report(note(self.id, text))
         self._update_copy(is_being_aborted=True)
         # The failure makes Pacemaker plan anew, which may endanger any other copy.
         self.run.supervisor.watch(each.vm for each in self.run.cluster.migrations)
-        self._last_abort = _Abort(migration.target, self._word_abort(migration, copy, cause))
+        self._last_abort = Abort(migration.target, cause, self._word_abort(migration, copy, cause))
         if step is Step.ABORT:
             return self._abort(now.vm, migration.source)
         self._enter_state(State.GUARDING)
@@ -352,9 +364,7 @@ class SupervisedVM:
             what = with_reason(f"the migration of {self.id} could not be aborted", refusal.what)
             self._last_abort = replace(self._last_abort, explanation=WorkflowFailed(what))
 
-    def _word_abort(
-        self, migration: Migration, copy: Copy, cause: AbortCause | None
-    ) -> WorkflowFailed:
+    def _word_abort(self, migration: Migration, copy: Copy, cause: AbortCause) -> WorkflowFailed:
         """Return the error that tells the operator why the migration was aborted."""
         aborted = f"the migration of {self.id} was aborted, because"
         if cause is AbortCause.STALE_REPLICA:
@@ -363,6 +373,12 @@ class SupervisedVM:
             )
         if cause is AbortCause.TARGET_LOST:
             return WorkflowFailed(f"{aborted} {migration.target} had left the cluster")
+        if cause is AbortCause.SHARED_LINK:
+            beside = some_of(sorted(copy.shared_with))
+            move = shlex.join(("vmferry", "move", self.id, migration.target or "NODE"))
+            return WorkflowFailed(
+                f"{aborted} it was too slow beside that of {beside}", fix=f"move it alone: `{move}`"
+            )
         what, fix = explain_abort(migration, self._budget_ms)
         return WorkflowFailed(what, fix=fix)
 
@@ -435,7 +451,9 @@ class SupervisedVM:
         # If the copy has succeeded in spite of the abort, something else has failed.
         abort = None if failed.succeeded else self._find_abort()
         try:
-            error: VmferryError = await recover(run, vm, failed, abort)
+            error: VmferryError = await recover(
+                run, vm, failed, abort.explanation if abort else None
+            )
         except VmferryError as raised:
             error = raised
         now = self.run.cluster.vm(vm.id)

@@ -9,6 +9,7 @@ import msgspec
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated.generator import remember_migration
 from backends.model.cluster import Constraint, ConstraintKind
 from backends.model.commands import constraint_commands, node_commands
 from support.cli.fixtures import Ended, Vmferry
@@ -94,7 +95,10 @@ def test_evacuate_empties_the_node_and_its_json_is_the_contract(vmferry: Vmferry
 def test_protected_they_leave_as_many_at_once_as_was_asked(vmferry: Vmferry) -> None:
     backend = calm()
     for vm in ("build-7", "db-primary", "gitlab", "files"):
-        backend.world.guest(vm).dirty_rate_bytes_per_s = 0.0  # three share the link
+        guest = backend.world.guest(vm)
+        guest.dirty_rate_bytes_per_s, guest.migrate_to_timeout_s = 0.0, 3600.0  # three can share
+        remember_migration(backend.world.state, guest, "alpha", backend.world.state.now - 3600)
+        backend.world.state.touch(guest)
     backend.world.state.migration_limit = None
     flags = ("--yes", "--json", "--protect", "--at-once", "3")
     ended = vmferry("evacuate", "charlie", *flags, on=backend)

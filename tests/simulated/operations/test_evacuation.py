@@ -29,6 +29,7 @@ from support.operations.failback import find_failback, propose_failback
 from support.operations.scene import (
     HookedWriter,
     boots,
+    calm_guests,
     configured,
     left_behind,
     place,
@@ -202,18 +203,17 @@ async def test_a_reboot_that_came_up_meanwhile_keeps_the_node_out_of_standby(
 
 
 @pytest.mark.parametrize(
-    ("limit", "is_measured", "timeout_s", "dirty_mib_per_s", "at_once"),
+    ("limit", "is_measured", "timeout_s", "at_once"),
     [
-        (None, True, 3600, 0, 4),
-        (2, True, 3600, 0, 2),
-        (None, False, 3600, 0, 2),
-        (None, True, 30, 0, 2),
-        (None, True, None, 0, 2),
-        (None, True, 3600, 90, 2),
+        (None, True, 3600, 4),
+        (2, True, 3600, 2),
+        (None, False, 3600, 2),
+        (None, True, 30, 2),
+        (None, True, None, 2),
     ],
 )
 async def test_more_vms_migrate_at_once_only_if_cluster_and_line_allow_it(
-    backend, journal, monkeypatch, limit, is_measured, timeout_s, dirty_mib_per_s, at_once
+    backend, journal, monkeypatch, limit, is_measured, timeout_s, at_once
 ):
     # Without a timeout it is then not known, as if a rule decided it.
     monkeypatch.setattr("backends.clusters.simulated.snapshot.DEFAULT_TIMEOUT_S", None)
@@ -221,13 +221,13 @@ async def test_more_vms_migrate_at_once_only_if_cluster_and_line_allow_it(
     state.migration_limit = limit
     for guest in map(backend.world.guest, running_on(backend, "charlie")):
         guest.migrate_to_timeout_s = timeout_s
-        guest.dirty_rate_bytes_per_s = dirty_mib_per_s << 20
+        guest.dirty_rate_bytes_per_s = 0
         if is_measured:
             remember_migration(state, guest, "alpha", state.now - 3600)
         state.touch(guest)
     await backend.refresh()
     proposal = await propose_evacuation(Context(backend, journal), "charlie")
-    assert proposal.migrations.at_once == at_once
+    assert proposal.plan.pace.at_once == at_once
     if at_once > 2:
         before = boots(backend)
         await confirm_and_run(proposal)
@@ -415,6 +415,7 @@ async def cut_short_when(
 async def test_evacuation_interrupted_before_standby_is_cleaned_up(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
+    calm_guests(backend)
     await cut_short_when(backend, journal, VM_BY_VM, Stage.FOLLOWING, "build-7")
     assert {"evacuate", "move"} <= set(unfinished(journal))
     before = boots(backend)

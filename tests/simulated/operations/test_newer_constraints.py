@@ -19,7 +19,7 @@ from backends.operations.workflows.fixes.proposal import propose_fixes
 from backends.operations.workflows.move.clear import propose_clear, propose_clears
 from backends.operations.workflows.rescue import propose_rescue
 from support.operations.acts import clear, evacuate, next_start, rescue
-from support.operations.scene import calm, typed
+from support.operations.scene import calm, calm_guests, typed
 from support.workflow_helpers import confirm_and_run, cut_short, failure_of, found, is_copying
 
 BAN = "cli-ban-web1-on-charlie"
@@ -120,6 +120,7 @@ async def test_evacuation_keeps_a_colleagues_move_to_the_planned_target(backend,
 
 async def kill_evacuation(backend, journal):
     """Return the VMs that arrive after the evacuation of alpha was killed."""
+    calm_guests(backend)
     await cut_short(is_copying, evacuate, backend, "alpha", EvacuationWay.VM_BY_VM, journal)
     await backend.advance(600)
     return [each.resource for each in backend.cluster.records if each.prefers]

@@ -22,7 +22,7 @@ from backends.operations.progress import Progress, Stage
 from backends.operations.workflows.move.control import ABORTING, STOPPED
 from backends.operations.workflows.move.queue import MoveQueue
 from support.operations.acts import backlog_of, move, next_start, planned_move
-from support.operations.scene import boots, left_behind, place, rebooted
+from support.operations.scene import boots, calm_guests, left_behind, place, rebooted
 from support.waiting import until
 from support.workflow_helpers import (
     carry_out,
@@ -76,6 +76,7 @@ async def test_queue_runs_moves_in_order_up_to_its_limit_and_cleans_up(
 ) -> None:
     """Two are told in one write: told one by one, Pacemaker would begin the second later."""
     before = boots(backend)
+    calm_guests(backend)
     backlog = await to_bravo(backend, journal, *SEVERAL, protect=True)
     copies = await run_and_list_copies(backend, backlog)
     assert copies[0] == {*SEVERAL[:2]}
@@ -319,6 +320,7 @@ async def test_two_that_were_left_in_flight_are_both_finished_by_the_next_start(
 ) -> None:
     async with SimulatedBackend(3, 16, 1, speed=20, scenario="calm") as backend:
         before = boots(backend)
+        calm_guests(backend)
         backlog = await to_bravo(backend, journal, "web1", "dns1", protect=True)
 
         def are_both_copying(_: Progress) -> bool:

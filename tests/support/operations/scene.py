@@ -62,6 +62,12 @@ def running_on(backend: SimulatedBackend, node: str) -> set[str]:
     return {vm.id for vm in backend.cluster.vms if vm.node == node}
 
 
+def calm_guests(backend: SimulatedBackend) -> None:
+    """Let no guest write, so that all may share a link."""
+    for guest in backend.world.state.guests.values():
+        guest.dirty_rate_bytes_per_s = 0
+
+
 def boots(backend: SimulatedBackend) -> Mapping[str, int]:
     return {guest.id: guest.boots for guest in backend.world.state.guests.values()}
 

@@ -60,9 +60,8 @@ from tui.cli.session import Session
     "--at-once",
     type=click.IntRange(min=1),
     metavar="N",
-    help="How many VMs with on-fail=block migrate in parallel. "
-    "The default is the cluster's migration-limit. If that is not set, it is 2, or up to 4 on a "
-    "fast network.",
+    help="The most VMs that migrate in parallel. The default is the cluster's migration-limit, or "
+    "4 if that is not set. vmferry runs fewer where sharing the link would take longer.",
 )
 @takes_change_options(
     yes="Do not ask for confirmation. VMs that cannot migrate live, or do not fit elsewhere, "

@@ -19,6 +19,7 @@ from backends.analysis.moves.batches import (
 )
 from backends.analysis.moves.capacity import Capacity, pool
 from backends.analysis.moves.footprint import on_arrival
+from backends.analysis.moves.pace import Pace
 from backends.analysis.moves.queue import Move
 from backends.analysis.moves.risks import automatic_protection, risks
 from backends.analysis.op_history import ran_on_before
@@ -140,8 +141,10 @@ class EvacuationPlan(Struct, frozen=True):
     standby_risks: tuple[str, ...] = ()
     """What may go wrong by standby."""
     version: CibVersion | None = None
-    at_once: int = 1
-    """How many VMs may migrate in parallel."""
+    at_once: int | None = None
+    """The operator's limit for how many VMs migrate in parallel."""
+    pace: Pace = field(default_factory=Pace)
+    """How the VMs share the link at first."""
     protections: tuple[Command, ...] = ()
     """Sent first, so that no failed migration restarts a guest."""
     objections: tuple[str, ...] = ()
@@ -280,8 +283,8 @@ class EvacuationPlan(Struct, frozen=True):
         """Yield the commands for the live moves, in the batches that the queue would start."""
         live = {leaving.vm: leaving for leaving in self.vms if leaving.target is not None}
         trips = {vm: (self.node, leaving.target or "") for vm, leaving in live.items()}
-        alone = [leaving.vm for leaving in self.vms if leaving.alone]
-        for wave in group_into_writes(self.cluster, trips, alone, self.at_once):
+        alone = {leaving.vm for leaving in self.vms if leaving.alone} | self.pace.alone
+        for wave in group_into_writes(self.cluster, trips, alone, self.pace.at_once):
             yield from _list_history_cleanups([live[vm] for vm in wave], EvacuationWay.VM_BY_VM)
             yield from list_move_edits(self.cluster, {vm: trips[vm][1] for vm in wave})
             for vm in filter(None, map(self.cluster.vm, wave)):
@@ -354,7 +357,7 @@ def make_evacuation_plan(
         also=tuple(action for action in standby if cluster.vm(action.resource) is None),
         cluster=cluster,
         version=cluster.version,
-        at_once=at_once(cluster),
+        pace=Pace(at_once(cluster)),
         warnings=tuple(_warn_of_failing_stops(cluster, node)) if vms else (),
         failing_starts=tuple(filter(None, (why_start_fails(cluster, each) for each in standby))),
     )

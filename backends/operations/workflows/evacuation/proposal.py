@@ -10,6 +10,7 @@ from backends.aio.race import cancel
 from backends.analysis.health.leftovers import advise_on_record, describe_record
 from backends.analysis.health.text import step_text
 from backends.analysis.moves.batches import needs_own_batch
+from backends.analysis.moves.pace import find_limit
 from backends.analysis.moves.ties import list_joint_moves
 from backends.analysis.overview import describe_shortages
 from backends.journal.intents import EvacuationIntent
@@ -22,7 +23,7 @@ from backends.model.overview import NO_EDITS, Editable, Fate, Memory, Row
 from backends.model.record import Record
 from backends.model.replace import replace
 from backends.model.text import bytes_text, some_of
-from backends.operations.checks.measurements import sample_guests
+from backends.operations.checks.measurements import measure_pace, sample_guests
 from backends.operations.checks.turns import find_tied
 from backends.operations.planning.completion import advise, complete, expect_protection, with_report
 from backends.operations.planning.proposal import (
@@ -47,7 +48,6 @@ from backends.operations.workflows.evacuation.abandoned import (
     list_removals,
     revert_left_behind,
 )
-from backends.operations.workflows.evacuation.parallelism import choose_at_once
 from backends.operations.workflows.evacuation.plan import (
     EvacuationPlan,
     EvacuationWay,
@@ -102,9 +102,10 @@ async def propose_evacuation(
     warnings = filter(None, (reserved, _why_stay_up(node, shutdown), *shutdown.warnings))
     plan = replace(plan, warnings=(*plan.warnings, *warnings), objections=shutdown.against_standby)
     plan = await _mark_vms_that_move_alone(context, plan, protect=protect)
-    if at_once is None and way is EvacuationWay.VM_BY_VM:
-        at_once = await choose_at_once(context, plan)
-    plan = replace(plan, at_once=at_once or plan.at_once)
+    if way is EvacuationWay.VM_BY_VM:
+        targets = {move.vm: move.node for move in plan.moves}
+        pace = await measure_pace(backend, context.journal, targets, context.policy, at_once)
+        plan = replace(plan, at_once=at_once, pace=pace)
     return await _propose_with_fallback(context, plan, way, on_queue)
 
 
@@ -329,9 +330,10 @@ def _describe_method(plan: EvacuationPlan, way: EvacuationWay) -> str:
     if not plan.moves:
         is_any_live = any(each.fate(way) is Outcome.LIVE for each in plan.vms)
         return "standby will move them" if is_any_live else "none can move live"
-    several_can_share = sum(not each.alone for each in plan.vms if each.target) > 1
-    if several_can_share and plan.at_once > 1:
-        return f"live moves, up to {plan.at_once} at once"
+    can_share = sum(not each.alone for each in plan.vms if each.target)
+    limit = find_limit(plan.cluster, plan.at_once)
+    if can_share > 1 and limit > 1:
+        return f"live moves, up to {min(can_share, limit)} at once"
     joint = list_joint_moves(plan.cluster, {move.vm: move.node for move in plan.moves})
     if any(len(vms) > 2 for vms in joint):
         return "live moves"  # In a chain of colocations, some migrate at the same time.

@@ -8,6 +8,7 @@ from collections.abc import Collection, Sequence
 
 from backends.aio.latest import Latest
 from backends.analysis.moves.batches import at_once
+from backends.analysis.moves.pace import Pace, find_limit
 from backends.analysis.moves.queue import ItemState, Move, QueueItem, QueueState, eta_s
 from backends.backend import Backend
 from backends.model.cluster import VM
@@ -35,7 +36,9 @@ class QueueControl:
         """VMs whose running moves the operator aborts."""
         self.withdrawn: set[str] = set()
         """VMs whose moves the operator has aborted or stopped."""
-        self._state = QueueState(self._make_items(moves), limit or at_once(backend.cluster))
+        limit = find_limit(backend.cluster, limit)
+        pace = Pace(min(limit, at_once(backend.cluster)))
+        self._state = QueueState(self._make_items(moves), limit, pace)
         self.states: Latest[QueueState] = Latest()
         self._publish()
 
@@ -96,7 +99,7 @@ class QueueControl:
         self._set_state(self._state.with_earlier(vm))
 
     def set_limit(self, limit: int) -> None:
-        """Set how many VMs may leave or enter a node at once. Running moves are not affected."""
+        """Set the most VMs that may leave or enter a node at once. Running moves continue."""
         self._set_state(replace(self._state, limit=max(1, limit)))
 
     def remove(self, vm: str) -> None:
@@ -174,7 +177,9 @@ class QueueControl:
     def _publish(self) -> None:
         """Estimate the remaining time again, and pass the state to the front ends."""
         going = [item for item in self._state.items if item.vm not in self._aborting]
-        self._state = replace(self._state, eta_s=eta_s(going, self._state.limit))
+        pace = self._state.pace
+        has_alone = any(item.vm in pace.alone and item.ended_at is None for item in going)
+        self._state = replace(self._state, eta_s=eta_s(going, 1 if has_alone else pace.at_once))
         self.states.publish(self._state)
 
 

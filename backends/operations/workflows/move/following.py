@@ -14,9 +14,10 @@ from backends.analysis.moves.outcome import MoveOutcome
 from backends.journal.format import End
 from backends.journal.intents import MoveIntent
 from backends.model.cluster import Cluster, VMState
-from backends.model.errors import Refused, VmferryError, WorkflowFailed
+from backends.model.errors import MigrationAborted, Refused, VmferryError, WorkflowFailed
 from backends.model.replace import replace
 from backends.model.text import some_of, with_reason
+from backends.operations.outcome import AbortCause
 from backends.operations.progress import note
 from backends.operations.sending.run import Run
 from backends.operations.states import is_busy
@@ -47,6 +48,9 @@ class Queue(Protocol):
         """Return whether these moves, which wait in the CIB, are still next in the queue and may
         begin."""
 
+    def may_retry(self, vm: str) -> bool:
+        """Return whether this VM would be moved again, alone, if it had to give up the link."""
+
     def on_begin(self, vm: str) -> None:
         """Note that the migration of this VM has begun."""
 
@@ -55,6 +59,10 @@ class Queue(Protocol):
 
     def on_recall(self, vm: str) -> None:
         """Note that this VM's move was withdrawn from the CIB before its migration began."""
+
+    def on_abort(self, vm: str, error: MigrationAborted, cause: AbortCause) -> bool:
+        """Note that the supervisor has aborted this VM's migration, and its guest has stayed.
+        Return whether the move is to be repeated."""
 
     async def on_failure(self, vm: str, error: VmferryError) -> None:
         """Note that the move of this VM has ended with an error."""
@@ -146,8 +154,9 @@ class SentMoves:
             yet."""
             return vm in self._waiting and not recall.has_begun(cluster, move)
 
+        may_retry = self._queue.may_retry(vm) and self._is_single(vm)
         try:
-            ended = await follow_move(self._runs[vm], move, is_waiting)
+            ended = await follow_move(self._runs[vm], move, is_waiting, may_retry=may_retry)
         except VmferryError as error:
             if vm not in self._waiting:  # Otherwise it is recalled, and the queue finds the cause.
                 await self._queue.on_failure(vm, error)
@@ -180,9 +189,17 @@ class SentMoves:
         try:
             await finish_move(ended)
         except VmferryError as error:
-            await self._queue.on_failure(ended.vm.id, error)
+            vm, abort = ended.vm.id, ended.outcome.abort
+            if not (abort and isinstance(error, MigrationAborted) and self._is_single(vm)):
+                await self._queue.on_failure(vm, error)
+            elif self._queue.on_abort(vm, error, abort.cause):
+                self._run.supervisor.forget_abort(vm)
         else:
             self._announce_once(ended)
+
+    def _is_single(self, vm: str) -> bool:
+        """Return whether no other VM has to move with this one."""
+        return vm not in self._run.safeguards.tied and not self._run.cluster.tied_to(vm)
 
     # Moves that wait
 

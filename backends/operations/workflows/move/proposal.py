@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import groupby
@@ -10,6 +11,7 @@ from msgspec import Struct, field
 
 from backends.analysis.constraints import describe
 from backends.analysis.moves.batches import move_commands
+from backends.analysis.moves.pace import Pace
 from backends.analysis.moves.queue import ItemState, Move, confirmed
 from backends.analysis.moves.verdict import count_pending, how_to_keep, make_plan
 from backends.analysis.states import standing_text
@@ -20,6 +22,7 @@ from backends.model.overview import Editable, Fate, PlanEdits, Row
 from backends.model.plan import Action, Command, Plan, Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.model.text import all_of, some_of
+from backends.operations.checks.measurements import measure_pace
 from backends.operations.checks.on_fail_block import protections
 from backends.operations.checks.side_effects import add_later_stops
 from backends.operations.checks.turns import find_tied
@@ -204,8 +207,12 @@ async def _draft_and_complete(blank: MoveProposal, verdicts: Sequence[Verdict]) 
     if context.pending:
         blank, verdicts = _after_pending(blank, verdicts)
     verdicts = [await add_later_stops(context.backend, verdict) for verdict in verdicts]
-    tied = await find_tied(context.backend, [vm for each in verdicts for vm in each.vms])
-    proposal = await complete(_draft(blank, verdicts, tied))
+    targets = {vm: verdict.node for verdict in verdicts for vm in verdict.vms}
+    tied, pace = await asyncio.gather(
+        find_tied(context.backend, [*targets]),
+        measure_pace(context.backend, context.journal, targets, context.policy),
+    )
+    proposal = await complete(_draft(blank, verdicts, replace(pace, alone=pace.alone | tied)))
     cluster = context.backend.cluster
     steps: list[str] = []
     if not proposal.refusal:
@@ -241,9 +248,8 @@ def _choose_label(proposal: MoveProposal) -> str:
     return proposal.label
 
 
-def _draft(blank: MoveProposal, verdicts: Sequence[Verdict], tied: Collection[str]) -> MoveProposal:
-    """Fill a blank proposal in with these moves. One refused move refuses the whole proposal.
-    `tied`: the VMs that must not migrate at the same time as others."""
+def _draft(blank: MoveProposal, verdicts: Sequence[Verdict], pace: Pace) -> MoveProposal:
+    """Fill a blank proposal in with these moves. One refused move refuses the whole proposal."""
     cluster = blank.context.backend.cluster
     targets = {vm: verdict.node for verdict in verdicts for vm in verdict.vms}
     vms = [require_vm(cluster, name) for name in targets]
@@ -261,7 +267,7 @@ def _draft(blank: MoveProposal, verdicts: Sequence[Verdict], tied: Collection[st
     for verdict in verdicts:
         if verdict.kind is VerdictKind.REFUSED:
             return replace(draft, refusal="; ".join(verdict.reasons))
-    return _add_commands(draft, vms, targets, tied)
+    return _add_commands(draft, vms, targets, pace)
 
 
 def _without_repeats(verdicts: Sequence[Verdict]) -> tuple[list[Verdict], tuple[Action, ...]]:
@@ -290,7 +296,7 @@ def _draft_table(blank: MoveProposal, targets: Mapping[str, str]) -> VmTable:
 
 
 def _add_commands(
-    draft: MoveProposal, vms: Sequence[VM], targets: Mapping[str, str], tied: Collection[str]
+    draft: MoveProposal, vms: Sequence[VM], targets: Mapping[str, str], pace: Pace
 ) -> MoveProposal:
     """Add the commands of the moves to a draft, and the warnings about their location
     constraints."""
@@ -301,7 +307,7 @@ def _add_commands(
         protected = tuple(targets)
         preparations += protections(vms)
     preparations += options.in_place.list_commands(cluster)
-    moves = _list_move_commands(draft, targets, tied)
+    moves = _list_move_commands(draft, targets, pace)
 
     warnings: list[str] = []
     if returning := [vm for vm in targets if vm in options.returning]:
@@ -331,16 +337,17 @@ def _warn_of_kept(vms: Sequence[str]) -> str:
 
 
 def _list_move_commands(
-    draft: MoveProposal, targets: Mapping[str, str], tied: Collection[str]
+    draft: MoveProposal, targets: Mapping[str, str], pace: Pace
 ) -> tuple[Command, ...]:
     """Return the commands that move the VMs, in the batches in which the queue will send them."""
     options = draft.plan
     cluster = expect_protection(draft.context, targets, permanent=options.protect)
     rebooted = [vm for verdict in draft.migrations.verdicts for vm in verdict.reboots]
-    alone = {*rebooted, *tied, *options.waiting}
+    alone = {*rebooted, *pace.alone, *options.waiting}
     commands: list[Command] = []
     for keep, vms in groupby(targets, options.keeps):
-        commands += move_commands(cluster, {vm: targets[vm] for vm in vms}, alone=alone, keep=keep)
+        places = {vm: targets[vm] for vm in vms}
+        commands += move_commands(cluster, places, alone=alone, limit=pace.at_once, keep=keep)
     return tuple(commands)
 
 

@@ -9,7 +9,9 @@ from functools import partial
 from itertools import takewhile
 
 from backends.aio.race import cancel
+from backends.analysis.moves.link import LinkMeter, has_starved_copy
 from backends.analysis.moves.memory import MEASURED_WITHIN_S
+from backends.analysis.moves.pace import Pace, choose_pace, find_limit
 from backends.analysis.moves.queue import ItemState, Move, QueueItem
 from backends.backend import Backend
 from backends.model.errors import (
@@ -22,8 +24,10 @@ from backends.model.errors import (
     WorkflowFailed,
     join_errors,
 )
+from backends.model.migration import Estimate
 from backends.model.replace import replace
 from backends.model.text import all_of
+from backends.operations.outcome import AbortCause
 from backends.operations.progress import Progress, ProgressCallback, Stage, note
 from backends.operations.sending.run import Run
 from backends.operations.states import has_no_migration
@@ -38,6 +42,7 @@ from backends.operations.workflows.move.delays import (
     why_obsolete,
 )
 from backends.operations.workflows.move.following import SentMoves
+from backends.operations.workflows.move.recall import estimate_recall_s
 from backends.operations.workflows.move.start import (
     Entangled,
     make_intent,
@@ -61,8 +66,11 @@ class MoveQueue(QueueControl):
     Pacemaker begins nothing new before. It is planned while their guests are being checked, and
     sent only if those are well.
 
-    A failed move stops the queue. One that is refused does not: a busy guest is tried again after
-    the others, and any other VM stays where it is. That is an error, unless `may_skip` is set.
+    The pace is chosen for each write, from what the copies so far have shown of the link.
+
+    A failed move stops the queue, unless its guest was only too large or too busy for the link. One
+    that is refused does not: a guest with a backup is tried again after the others, and any other
+    VM stays where it is. That is an error, unless `may_skip` is set.
     """
 
     def __init__(
@@ -89,6 +97,10 @@ class MoveQueue(QueueControl):
         """The moves that the present run may carry out."""
         self._as_sent = self._state
         """The queue at the time of the last write."""
+        self._meter = LinkMeter()
+        self._starved: set[str] = set()
+        """The VMs whose copies were aborted because they shared the link."""
+        self._forecasts: dict[str, Estimate] = {}
 
     def add(self, moves: Sequence[Move]) -> None:
         """Append moves. Raises `Refused` if the queue already has one of the VMs."""
@@ -104,8 +116,10 @@ class MoveQueue(QueueControl):
         if moves is None:
             moves = {item.move for item in self._state.items}
         self._report, self._refusals, self._consented = run.report, [], moves
+        self._forecasts |= {each.vm: each for each in run.forecasts}
         try:
-            await self._run_waves(replace(run, report=self._on_progress), moves)
+            with run.supervisor.observing(self._meter.take):
+                await self._run_waves(replace(run, report=self._on_progress), moves)
         except VmferryError as error:
             self.halt(error.what)
             raise
@@ -410,7 +424,21 @@ class MoveQueue(QueueControl):
         queue is not paused, stopped or given another limit."""
         if self._is_held_up or self._state.limit != self._as_sent.limit:
             return False
+        if self._has_better_pace(waiting):
+            return False
         return [item.vm for item in self._state.ready[: len(waiting)]] == [*waiting]
+
+    def _has_better_pace(self, waiting: Sequence[str]) -> bool:
+        """Return whether the running copies show that the waiting moves should be sent anew."""
+        cluster, present = self._backend.cluster, self._as_sent.pace
+        change_s = estimate_recall_s(cluster)
+        if change_s is None:
+            return False
+        return has_starved_copy(cluster) or self._choose_pace(waiting, present, change_s) != present
+
+    def may_retry(self, vm: str) -> bool:
+        """Return whether this VM would be moved again, alone, if it had to give up the link."""
+        return vm not in self._starved and self._state.stopped is None
 
     def on_begin(self, vm: str) -> None:
         """Show the move of this VM as running."""
@@ -431,6 +459,21 @@ class MoveQueue(QueueControl):
             self._update_item(replace(self._state.item(vm), is_sent=False))
         if self._state.stopped is not None:
             self.halt(self._state.stopped)
+
+    def on_abort(self, vm: str, error: MigrationAborted, cause: AbortCause) -> bool:
+        """Queue a move again that had to give up the link, and go on without one that cannot finish
+        even alone. Return whether it is to be repeated."""
+        if cause is AbortCause.SHARED_LINK and self.may_retry(vm) and vm not in self._aborting:
+            self._starved.add(vm)
+            item = self._as_sent.item(vm)
+            self._update_item(replace(item, state=ItemState.QUEUED, text=""))
+            self._set_pace([each.vm for each in self._state.ready])
+            return True
+        may_go_on = cause in (AbortCause.SHARED_LINK, AbortCause.HOPELESS)
+        self._fail_move(vm, error, may_go_on=may_go_on)
+        if self._state.ready and self._state.stopped is None:
+            self._report(note(vm, f"{error.what}; moving the other VMs"))
+        return False
 
     async def on_failure(self, vm: str, error: VmferryError) -> None:
         """Postpone a move that has failed only because its guest was busy. Otherwise stop the
@@ -460,7 +503,27 @@ class MoveQueue(QueueControl):
 
     async def _plan_wave(self, run: Run, wave: Sequence[QueueItem]) -> Wave:
         """Plan as many of these moves as can share the next write."""
+        self._set_pace([item.vm for item in wave])
         return await plan_wave(run, wave, self._state, self._is_due, self._advised)
+
+    def _choose_pace(
+        self, vms: Sequence[str], present: Pace | None = None, change_s: float = 0.0
+    ) -> Pace:
+        """Return the best pace for these moves, by what is known of the link now."""
+        forecasts = [self._forecasts[vm] for vm in vms if vm in self._forecasts]
+        limit = find_limit(self._backend.cluster, self._state.limit)
+        starved = self._starved & {*vms}
+        return choose_pace(forecasts, limit, self._meter.link, starved, present, change_s)
+
+    def _set_pace(self, vms: Sequence[str]) -> None:
+        """Choose the pace of these moves, and report why each has to wait where that is news."""
+        before, pace = self._state.pace, self._choose_pace(vms)
+        self._state = replace(self._state, pace=pace)
+        self._publish()
+        for vm in vms if len(self._state.items) > 1 else ():
+            if (why := pace.explain_wait(vm)) != before.explain_wait(vm):
+                text = f"{vm} is {why or 'waiting'}"
+                self._report(Progress(vm, Stage.PREPARING, text, is_detail=True, wait=why))
 
     def _is_due(self, item: QueueItem) -> bool:
         """Return whether a queued move still applies. Skip it if its VM was deleted, stopped or
@@ -480,11 +543,13 @@ class MoveQueue(QueueControl):
     def _on_progress(self, progress: Progress) -> None:
         """Show a report in the row of its move, and pass it on."""
         self._show_progress(progress)
+        if progress.result is not None:
+            self._meter.take_result(progress.result)
         self._report(progress)
 
-    def _fail_move(self, vm: str, error: VmferryError) -> None:
-        """End a move with this error, and stop the queue unless the operator has aborted just one
-        of several."""
+    def _fail_move(self, vm: str, error: VmferryError, *, may_go_on: bool = False) -> None:
+        """End a move with this error. Stop the queue unless it `may_go_on`, or the operator has
+        aborted just one of several."""
         if vm in self._aborting:
             self._end_item(vm, ItemState.SKIPPED, ABORTED)
             if len(self._state.items) > 1:
@@ -492,5 +557,7 @@ class MoveQueue(QueueControl):
         else:
             self._end_item(vm, ItemState.FAILED, str(error))
         self._error = join_errors([self._error, error]) if self._error else error
+        if may_go_on:
+            return
         was_aborted = vm in self._aborting or isinstance(error, MigrationAborted)
         self.halt(f"the move of {vm} {'was aborted' if was_aborted else 'failed'}")

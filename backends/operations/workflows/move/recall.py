@@ -12,6 +12,7 @@ from collections.abc import Collection, Iterator, Sequence
 
 from backends.analysis.constraints import clearing_own, restoring_bans
 from backends.analysis.hosts import why_no_libvirt
+from backends.analysis.moves.forecast import estimate_time_left
 from backends.analysis.moves.outcome import is_preferred_on, why_closed
 from backends.analysis.op_history import operation_key
 from backends.backend import Backend
@@ -36,6 +37,8 @@ from backends.operations.states import require_vm
 RECORDED_WITHIN_S = 2.0
 """By then the CIB shows an operation that began just before a write. If it takes longer, the
 supervisor guards that copy like any other that has lost its constraint."""
+_REWRITE_S = 6.0
+"""From the end of one write's last copy to the first copy of the next."""
 _ACTIVE = (VMState.RUNNING, VMState.PAUSED, VMState.MIGRATING)
 _NOT_BEGUN = (Phase.REQUESTED, Phase.WAITING)
 
@@ -55,6 +58,19 @@ def has_begun(cluster: Cluster, move: MoveIntent) -> bool:
         if is_migration and is_new and operation.target == move.target:
             return True
     return False
+
+
+def estimate_recall_s(cluster: Cluster) -> float | None:
+    """Return the time that is lost if the waiting moves are withdrawn now, and sent again when the
+    last running copy has ended. `None` if one of them may begin before it is withdrawn."""
+    left_s = []
+    for migration in cluster.migrations:
+        if migration.phase not in _NOT_BEGUN:
+            left = estimate_time_left(migration)
+            left_s.append(_REWRITE_S if migration.stalled else (left and left.most_s) or 0)
+    if not left_s or min(left_s) <= 2 * RECORDED_WITHIN_S:
+        return None
+    return _REWRITE_S + max(left_s) - min(left_s)
 
 
 def is_still_possible(cluster: Cluster, move: MoveIntent) -> bool:

@@ -111,12 +111,17 @@ async def complete_migration(run: Run, intent: MoveIntent) -> None:
 
 
 async def follow_move(
-    run: Run, intent: MoveIntent, is_waiting: Callable[[Cluster], bool] = lambda _: False
+    run: Run,
+    intent: MoveIntent,
+    is_waiting: Callable[[Cluster], bool] = lambda _: False,
+    *,
+    may_retry: bool = False,
 ) -> EndedMove:
     """Supervise a sent move until it ends, and return its outcome. It counts as under way while
     `is_waiting` says that it is queued behind other migrations. Raises `WorkflowFailed`."""
     before = run.cluster
-    outcome = await run.supervisor.follow(run, _make_claim(run, intent, is_waiting))
+    claim = replace(_make_claim(run, intent, is_waiting), may_retry=may_retry)
+    outcome = await run.supervisor.follow(run, claim)
     vm = require_vm(run.cluster, intent.vm)
     if outcome.end not in (*GUARDED, MoveOutcome.BLOCKED):
         run.say(Stage.PROVING, f"{standing_text(vm)}: {outcome.end.value}", is_detail=True)
@@ -177,7 +182,8 @@ def _explain_end(ended: EndedMove, beside: Sequence[str]) -> WorkflowFailed:
     vm, abort = cluster.vm(intent.vm), outcome.abort
     is_unharmed = outcome.end in (*GUARDED, MoveOutcome.CALLED_OFF)
     if abort is not None and is_unharmed and vm is not None and vm.node == intent.source:
-        return MigrationAborted(f"{standing_text(vm)}; {abort.what}", fix=abort.fix)
+        why = abort.explanation
+        return MigrationAborted(f"{standing_text(vm)}; {why.what}", fix=why.fix)
     return explain_failed_move(ended.before, cluster, intent, outcome.end, beside)
 
 

@@ -8,6 +8,7 @@ from msgspec import Struct
 
 from backends.analysis.moves.batches import group_into_writes, lifts_ban, needs_own_batch
 from backends.analysis.moves.capacity import Capacity
+from backends.analysis.moves.pace import Pace
 from backends.analysis.moves.queue import QueueItem, QueueState
 from backends.analysis.moves.ties import list_joint_moves
 from backends.doctor.advice import plan_restarts
@@ -67,10 +68,10 @@ async def plan_wave(
         return Wave(await _plan_batch(run, items, Safeguards(), is_due, advised))
     queued = [item.vm for item in queue.items]
     expected = await derive_safeguards(run.backend, run.terms, run.forecasts, queued)
-    if wave := await _plan_independent(run, items, expected, queue.limit, advised):
+    if wave := await _plan_independent(run, items, expected, queue.pace, advised):
         return wave
     trips = {item.vm: item.trip for item in items}
-    batch = next(group_into_writes(run.cluster, trips, (), queue.limit))
+    batch = next(group_into_writes(run.cluster, trips, queue.pace.alone, queue.pace.at_once))
     return Wave(await _plan_batch(run, items[: len(batch)], expected, is_due, advised))
 
 
@@ -82,17 +83,17 @@ def list_joint_items(cluster: Cluster, items: Sequence[QueueItem]) -> list[Queue
 
 
 async def _plan_independent(
-    run: Run, items: Sequence[QueueItem], expected: Safeguards, limit: int, advised: Advice | None
+    run: Run, items: Sequence[QueueItem], expected: Safeguards, pace: Pace, advised: Advice | None
 ) -> Wave | None:
     """Plan one CIB write with more independent moves than may run at once, which `Serialize` orders
     then pace. Return `None` unless all of them are safe live migrations."""
     keep = items[0].move.keep
     unfit = [item.vm for item in items if not _can_wait_in_cib(run.cluster, item, keep=keep)]
-    pacing = (await find_pacing(run.backend, expected, limit)).without(unfit)
+    pacing = (await find_pacing(run.backend, expected, pace)).without(unfit)
     trips = {item.vm: item.trip for item in items}
     protected = expected.apply_to(run.cluster)
     alone = {vm.id for vm in protected.vms if needs_own_batch(vm)} | expected.tied | {*unfit}
-    grouped = group_into_writes(run.cluster, trips, alone, limit)
+    grouped = group_into_writes(run.cluster, trips, alone | pace.alone, pace.at_once)
     vms, turns = pacing.join({vm: trips[vm] for vm in batch} for batch in grouped)
     if not vms:
         return None
