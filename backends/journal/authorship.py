@@ -46,9 +46,15 @@ def credit(
     return author.replace(tool[0], OWN) if is_own else author
 
 
-def was_aborted(failed: FailedOperation, sent: Iterable[Note]) -> bool:
-    """Return whether vmferry has cancelled libvirt's job while this `migrate_to` was running."""
-    abort = guest_commands.abort_job(failed.domain or failed.resource, failed.node)
-    first, last = failed.began - _CLOCKS_S, failed.ended + _CLOCKS_S
-    meanwhile = (note for note in sent if first <= note.at <= last)
-    return any((note.node, note.command) == (failed.node, str(abort)) for note in meanwhile)
+def was_aborted(domain: str, source: str, began: float, ended: float, sent: Iterable[Note]) -> bool:
+    """Return whether vmferry has cancelled the domain's job on that node within this period."""
+    abort = str(guest_commands.abort_job(domain, source))
+    meanwhile = (note for note in sent if began <= note.at <= ended)
+    return any((note.node, note.command) == (source, abort) for note in meanwhile)
+
+
+def with_abort(failed: FailedOperation, sent: Iterable[Note]) -> FailedOperation:
+    """Return a recorded operation with whether vmferry has aborted it."""
+    began, ended = failed.began - _CLOCKS_S, failed.ended + _CLOCKS_S
+    domain = failed.domain or failed.resource
+    return replace(failed, was_aborted=was_aborted(domain, failed.node, began, ended, sent))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from functools import partial
 
 from backends.aio.limits import stretch
@@ -32,12 +32,17 @@ _SOURCES = (Source.PACEMAKER, Source.LIBVIRT, Source.QEMU, Source.KERNEL)
 
 
 async def explain_failures(
-    backend: Backend, failures: Iterable[Failure], cluster: Cluster | None = None
+    backend: Backend,
+    failures: Iterable[Failure],
+    cluster: Cluster | None = None,
+    aborted: Collection[str] = (),
 ) -> tuple[OperationError, ...]:
     """The error of each failure. `cluster`: a state that has them, if they may have been cleaned
-    up since. Raises nothing."""
+    up since. `aborted`: the VMs whose migrations vmferry has aborted. Raises nothing."""
     state = cluster or backend.cluster
-    operations = [_operation(failure, state) for failure in failures]
+    operations = [
+        replace(_operation(each, state), was_aborted=each.resource in aborted) for each in failures
+    ]
     if not operations:
         return ()
     read = partial(_read_log, backend)

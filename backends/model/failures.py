@@ -25,7 +25,7 @@ def cite(message: str, resource: str = "") -> str:
 
 class FailedOperation(Struct, frozen=True):
     """Times are in epoch seconds, by the clock of `node`. `reason`: what Pacemaker has recorded.
-    `peer`: the other end of a migration."""
+    `peer`: the other end of a migration. `was_aborted`: whether vmferry has cancelled its job."""
 
     resource: str
     task: str
@@ -36,6 +36,7 @@ class FailedOperation(Struct, frozen=True):
     peer: str | None = None
     domain: str | None = None
     of_fence_device: bool = False
+    was_aborted: bool = False
 
     @property
     def nodes(self) -> tuple[str, ...]:
@@ -56,8 +57,7 @@ class FailedOperation(Struct, frozen=True):
 class OperationError(Struct, frozen=True):
     """The `message` of libvirt, QEMU or the agent, and the `node` that has logged it. If there is
     none, `missing` says why. `had_arrived`: whether libvirt had completed the migration that
-    Pacemaker counts as failed. `of_startup`: whether the message says why QEMU could not start,
-    which is never the result of an abort."""
+    Pacemaker counts as failed. `of_startup`: whether the message says why QEMU could not start."""
 
     operation: FailedOperation
     message: str | None = None
@@ -65,6 +65,16 @@ class OperationError(Struct, frozen=True):
     missing: str | None = None
     had_arrived: bool = False
     of_startup: bool = False
+
+    @property
+    def may_be_abort(self) -> bool:
+        """Whether an abort explains it. A QEMU that could not start has failed by itself."""
+        return self.operation.task == "migrate_to" and not self.of_startup
+
+    @property
+    def is_own_abort(self) -> bool:
+        """Whether it is only how Pacemaker records an abort by vmferry."""
+        return self.operation.was_aborted and self.may_be_abort
 
     def added_to(self, text: str) -> str:
         """A sentence about the failure, with this error in place of a reason that says nothing."""

@@ -18,7 +18,7 @@ from backends.history.timeline.builder import (
 )
 from backends.history.timeline.outages import NOTICED_S
 from backends.history.why.causes import Decisions
-from backends.journal.authorship import credit, was_aborted
+from backends.journal.authorship import credit, with_abort
 from backends.journal.format import Note
 from backends.journal.store import Journal
 from backends.model.replace import replace
@@ -83,7 +83,7 @@ def _with_abort(event: UngroupedEntry, sent: Sequence[Note]) -> UngroupedEntry:
     entry, error = event.entry, event.entry.error
     if entry.kind != "migrate_to-failed" or error is None:
         return event
-    if error.of_startup or not was_aborted(error.operation, sent):
+    if not replace(error, operation=with_abort(error.operation, sent)).is_own_abort:
         return event
     trip = f"{entry.node} → {entry.target or '?'}"
     text = f"the migration of {entry.vm} {trip} was aborted with vmferry"

@@ -78,8 +78,6 @@ class Supervision(Protocol):
     """What the scheduler has foreseen for those writes."""
     expectations: Expectations
     """What it has foreseen, and is still to come."""
-    aborted: set[str]
-    """The VMs whose latest migration the operation has aborted while it ran."""
     ledger: GuestLedger | None
     """That of the operation's own closing check."""
 
@@ -118,6 +116,9 @@ class Supervision(Protocol):
 
     def list_setbacks(self) -> list[Setback]:
         """Return the migration failures that `follow` has not returned to a caller."""
+
+    def was_aborted(self, name: str) -> bool:
+        """Return whether this operator's vmferry has aborted the VM's latest migration."""
 
     def forget_abort(self, vm: str) -> None:
         """Leave this VM's aborted migration out of the result, since its move is repeated."""

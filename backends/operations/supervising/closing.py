@@ -13,8 +13,6 @@ from backends.analysis.blame import find_scope, widen_scope
 from backends.analysis.moves.ending import BrokenMove, describe_ending
 from backends.analysis.states import node_state_text
 from backends.analysis.surprises import GuestLedger
-from backends.journal.intents import RescueIntent
-from backends.journal.store import Intent
 from backends.model.cluster import Cluster, Migration, Phase
 from backends.model.errors import TimedOut, VmferryError, WorkflowFailed
 from backends.model.plan import Action, ActionKind
@@ -26,7 +24,6 @@ from backends.operations.outcome import Setback, conclude, note_setbacks
 from backends.operations.progress import note
 from backends.operations.sending.run import Run
 from backends.operations.states import SETTLED_WITHIN_S, TimeLimit, is_busy, wait_for_pacemaker
-from backends.operations.supervising.rescue.own_abort import is_abort
 
 IDLE_S = 30.0
 """What the scheduler plans, and an idle cluster has not begun after this long, will not happen."""
@@ -162,7 +159,6 @@ class ClosingCheck:
         failed = {each.resource for each in ledger.failures if each.task in _MIGRATION_TASKS}
         targets = {a.resource: a.target for a in self._planned if a.resource == self._subject}
         targets |= {name: migration.target for name, migration in self._begun.items()}
-        aborted = self._list_aborted()
         moves = []
         for name in sorted({*failed, *targets} & {*ledger.scope.resources, self._subject}):
             vm = cluster.vm(name)
@@ -176,7 +172,7 @@ class ClosingCheck:
                 name,
                 source=self._begun[name].source if name in self._begun else before.node,
                 has_failed=name in failed,
-                was_aborted=name in aborted and not has_arrived,
+                was_aborted=self._supervisor.was_aborted(name) and not has_arrived,
                 was_restarted=ledger.was_restarted(name),
                 was_unharmed=ledger.has_run_on(name),
             )
@@ -224,22 +220,24 @@ class ClosingCheck:
             )
 
     async def _explain_failures(self) -> list[str]:
-        """Return the errors behind the actions that have failed meanwhile, from the logs. An abort
-        makes `migrate_to` fail, which needs no explanation unless QEMU could not start."""
+        """Return the errors behind the actions that have failed meanwhile, from the logs. Our own
+        abort needs no explanation."""
         from backends.logs.failures import explain_failures
 
-        unrelated, aborted = self._ledger.notes(), self._list_aborted()
+        unrelated = self._ledger.notes()
         failures = [
             (f, at) for f, at in self._ledger.failures.items() if f.resource not in unrelated
         ]
+        aborted = [f.resource for f, _ in failures if self._supervisor.was_aborted(f.resource)]
         errors = await asyncio.gather(
-            *(explain_failures(self._backend, [failure], cluster) for failure, cluster in failures)
+            *(
+                explain_failures(self._backend, [failure], cluster, aborted)
+                for failure, cluster in failures
+            )
         )
         texts = []
         for error in chain.from_iterable(errors):
-            task, vm = error.operation.task, error.operation.resource
-            is_by_abort = task == "migrate_to" and vm in aborted and not error.of_startup
-            if not (is_by_abort and self._ledger.has_run_on(vm)):
+            if not (error.is_own_abort and self._ledger.has_run_on(error.operation.resource)):
                 texts.append(str(error))
         return texts
 
@@ -302,24 +300,11 @@ class ClosingCheck:
 
     def _list_consented_elsewhere(self) -> Iterator[str]:
         """Yield the VMs whose stop this operator has confirmed for another operation meanwhile."""
-        for intent in self._list_concurrent_intents():
-            yield from intent.consented
-
-    def _list_aborted(self) -> set[str]:
-        """Return the VMs whose migration this operation has aborted, or this operator meanwhile."""
-        aborted = set(self._supervisor.aborted)
-        for intent in self._list_concurrent_intents():
-            # This operation's own aborts have no plan, and the supervisor knows more about them.
-            if isinstance(intent, RescueIntent) and intent.shown is not None and is_abort(intent):
-                aborted.add(intent.vm)
-        return aborted
-
-    def _list_concurrent_intents(self) -> list[Intent]:
-        """Return what this operator's vmferry is doing, or has finished since this check began."""
         cluster = self._backend.cluster
         closed = self._journal.finished_entries(cluster)
         recent = (intent for intent, lines in closed if lines[-1].at >= self._began)
-        return [*self._journal.running(cluster), *recent]
+        for intent in (*self._journal.running(cluster), *recent):
+            yield from intent.consented
 
 
 def _strip_instance(instance: str) -> str:

@@ -32,6 +32,7 @@ from backends.operations.progress import Progress, ProgressCallback, Stage
 from backends.operations.sending.expectations import Expectations
 from backends.operations.sending.run import Run, start_run
 from backends.operations.states import Silence, is_busy, require_vm
+from backends.operations.supervising.aborts import Aborts
 from backends.operations.supervising.hazards import EndangeredCopies, NewDependents, UntrackedCopies
 from backends.operations.supervising.lifecycle import has_supervision_entry
 from backends.operations.supervising.policy import BEFORE_OUTCOME, RESCUES, Step, next_step
@@ -78,14 +79,15 @@ class Supervisor:
         self.edited: set[str] = set()
         self.caused: set[Action] = set()
         self.expectations = Expectations()
-        self.aborted: set[str] = set()
-        self._ended_by_abort: set[str] = set()
-        """Those of them whose migration has been seen to end."""
+        self._aborts = Aborts(run.journal)
         self.ledger: GuestLedger | None = None
         self._entries = ExitStack()
         """Keeps the journal entry of the supervision open."""
         self._vms: dict[str, SupervisedVM] = {}
-        self._observers: list[Callable[[Cluster], None]] = [self.expectations.observe]
+        self._observers: list[Callable[[Cluster], None]] = [
+            self.expectations.observe,
+            self._aborts.observe,
+        ]
 
         self._untracked = UntrackedCopies()
         self._endangered = EndangeredCopies(run.backend)
@@ -206,6 +208,10 @@ class Supervisor:
         """Return the migration failures that `follow` has not returned to a caller."""
         return [setback for vm in self._vms.values() for setback in vm.list_setbacks()]
 
+    def was_aborted(self, name: str) -> bool:
+        """Return whether this operator's vmferry has aborted the VM's latest migration."""
+        return self._aborts.has_hit(self.run.cluster, name)
+
     def forget_abort(self, vm: str) -> None:
         """Leave this VM's aborted migration out of the result, since its move is repeated."""
         self._vms[vm].forget_abort()
@@ -224,7 +230,6 @@ class Supervisor:
         """Pass each cluster state to the observers, and begin the steps that it calls for."""
         async with aclosing(ticking(self.run.backend)) as states:
             async for cluster in states:
-                self._forget_old_aborts(cluster)
                 for observer in self._observers:
                     observer(cluster)
                 try:
@@ -235,13 +240,6 @@ class Supervisor:
                 self._begin_due_steps()
                 if time.monotonic() > self._reported_at + REPORTS_EVERY_S:
                     self._report_wait(self.run.cluster)
-
-    def _forget_old_aborts(self, cluster: Cluster) -> None:
-        """Forget the abort of a VM that migrates again, since that may fail by itself."""
-        copying = {each.vm for each in cluster.migrations if each.phase is Phase.COPYING}
-        self.aborted -= self._ended_by_abort & copying
-        self._ended_by_abort -= copying
-        self._ended_by_abort |= {vm for vm in self.aborted if cluster.migration(vm) is None}
 
     def _begin_due_steps(self, endangered: Collection[str] = ()) -> None:
         """Report each supervised VM's progress, and begin the steps it needs now, such as an abort.
@@ -368,9 +366,6 @@ class Supervisor:
     def _report(self, progress: Progress) -> None:
         """Pass a report on to the operator, and remember when."""
         self._reported_at = time.monotonic()
-        is_abort = progress.stage is Stage.ABORTING and progress.is_command
-        if is_abort and self.run.cluster.migration(progress.vm) is not None:
-            self.aborted.add(progress.vm)  # Otherwise it ends the job of a failed migration.
         self._tell(progress)
 
     def _report_news(self, supervised: SupervisedVM, step: Step | None, progress: Progress) -> None:

@@ -170,7 +170,8 @@ class SupervisedVM:
 
     def _find_abort(self) -> Abort | None:
         """Return why the supervisor has aborted the VM's latest migration, if it has."""
-        return self._last_abort if self.id in self.run.supervisor.aborted else None
+        is_current = self._last_abort is not None and self.run.supervisor.was_aborted(self.id)
+        return self._last_abort if is_current else None
 
     def _record_failure(self, error: VmferryError, *, is_claimed: bool) -> None:
         """Keep an error for the move that awaits this VM (`is_claimed`), or else for the

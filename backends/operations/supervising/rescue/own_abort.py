@@ -26,7 +26,7 @@ _LASTS_S = 300.0
 """What an abort leaves in the records is from this much before or after its beginning."""
 
 
-def is_abort(intent: RescueIntent) -> bool:
+def _is_abort(intent: RescueIntent) -> bool:
     """Return whether this rescue aborts a migration, or cleans up after vmferry's abort."""
     return intent.kind in _ABORTS or intent.follows_abort
 
@@ -43,9 +43,9 @@ def with_own_abort(found: Explanation, journal: Journal, cluster: Cluster) -> Ex
     if rescue is None:
         return found
     intent, node = rescue
-    if not is_abort(intent):
+    if not _is_abort(intent):
         return found if node is None else _mention_rescue(found, intent)
-    if any(error.of_startup for error in found.errors):
+    if any(not error.may_be_abort for error in found.errors):
         return found  # The migration would have failed without the abort, and this says why.
     if event is None or abs(event.at - intent.at) <= _LASTS_S:
         return _explain_abort(found, intent, node)
