@@ -114,8 +114,9 @@ class Supervision(Protocol):
         """Recover this operation's VMs that are blocked by a failed migration. Return whether any
         VM was rescued meanwhile."""
 
-    def list_setbacks(self) -> list[Setback]:
-        """Return the migration failures that `follow` has not returned to a caller."""
+    def list_setbacks(self, ignored: Collection[str] = ()) -> list[Setback]:
+        """Return the migration failures that `follow` has not returned to a caller, except those of
+        the `ignored` VMs."""
 
     def was_aborted(self, name: str) -> bool:
         """Return whether this operator's vmferry has aborted the VM's latest migration."""

@@ -204,9 +204,11 @@ class Supervisor:
                 supervised.is_recovery_due = False
         return had_rescue
 
-    def list_setbacks(self) -> list[Setback]:
-        """Return the migration failures that `follow` has not returned to a caller."""
-        return [setback for vm in self._vms.values() for setback in vm.list_setbacks()]
+    def list_setbacks(self, ignored: Collection[str] = ()) -> list[Setback]:
+        """Return the migration failures that `follow` has not returned to a caller, except those of
+        the `ignored` VMs."""
+        vms = (vm for vm in self._vms.values() if vm.id not in ignored)
+        return [setback for vm in vms for setback in vm.list_setbacks()]
 
     def was_aborted(self, name: str) -> bool:
         """Return whether this operator's vmferry has aborted the VM's latest migration."""

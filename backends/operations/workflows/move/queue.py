@@ -410,7 +410,8 @@ class MoveQueue(QueueControl):
             return False
         had_rescue = await run.supervisor.recover_blocked()
         tied = filter(None, map(run.cluster.vm, run.safeguards.tied))
-        if run.supervisor.list_setbacks() or any(map(blocking_migration, tied)):
+        given_up = [item.vm for item in self._state.having(ItemState.FAILED)]
+        if run.supervisor.list_setbacks(given_up) or any(map(blocking_migration, tied)):
             self._error = WorkflowFailed(
                 "a VM that had to move with the others did not reach its target"
             )

@@ -89,7 +89,7 @@ async def test_a_move_that_the_operator_aborts_from_elsewhere_has_not_failed(jou
         assert error.ending == STAYS
 
 
-async def test_moves_that_wait_behind_an_aborted_one_are_only_not_moved(journal):
+async def test_moves_that_wait_behind_a_hopeless_one_are_made(journal):
     async with calm() as backend:
         proposal = await plan_endless_move(
             backend, journal, ["web1", "dns1", "vpn", "api", "cache"]
@@ -102,8 +102,8 @@ async def test_moves_that_wait_behind_an_aborted_one_are_only_not_moved(journal)
 
         error = await failure_of(confirm(proposal, report))
         summary = summarize(close(checklist, backend.cluster, has_failed=True), 0)
-        assert "; web1 did not arrive; " in summary and summary.endswith("not moved")
-        assert "failed" not in str(error)
+        assert summary.startswith("4 of 5 VMs moved") and summary.endswith("web1 did not arrive")
+        assert "failed" not in str(error) and "had to move with" not in str(error)
 
 
 @pytest.mark.parametrize(
