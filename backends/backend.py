@@ -127,6 +127,16 @@ class Backend(ABC):
     def use_dialogs(self, ask: Ask) -> None:  # noqa: B027  # only a live cluster has logins
         """Let `ask` show the prompts of logins, in place of the terminal."""
 
+    def why_unavailable(self, what: str) -> str | None:
+        """Say why the operator cannot have something that needs the nodes, such as `a shell`."""
+        return None
+
+    def explain_read_only(self) -> tuple[str, str]:
+        """Return why there is no writer, and what the operator can do about that."""
+        if self.other_cib is not None:
+            return self.other_cib.text, self.other_cib.fix
+        return "vmferry was started with --read-only", "start vmferry without --read-only"
+
     def own_boot_id(self) -> str | None:
         """Return the boot id of the machine that runs vmferry, or `None` if it cannot be a node."""
         return None
@@ -543,8 +553,7 @@ def _group_targets(
 def _refusals(cluster: Cluster, vms: Sequence[str], nodes: Sequence[str]) -> dict[str, Verdict]:
     """The verdicts for which the scheduler need not be asked. Raises `Unknown`, and `Refused` if
     it is not known where the VMs run."""
-    if cluster.limitation:
-        raise Refused(cluster.limitation)
+    cluster.require_states()
     for vm in vms:
         if cluster.vm(vm) is None:
             known = ", ".join(sorted(vm.id for vm in cluster.vms)[:20]) or "none"

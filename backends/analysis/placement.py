@@ -85,9 +85,8 @@ def of_node(cluster: Cluster, node: Node, power: Power | None = None) -> Placeme
         state = power.describe_node(node.name) or node_state_text(node.state)
         reason = "no VM can run there until the cluster has been started"
         return PlacementReasons(node.name, f"{node.name} is {state}", (reason,))
-    if cluster.limitation:
+    if (there := cluster.count_vms(node.name)) is None:
         return PlacementReasons(node.name, f"{node.name} is {node_state_text(node.state)}", ())
-    there = sum(vm.node == node.name for vm in cluster.vms)
     text = f"{node.name} is {node_state_text(node.state)}, with {there} VM{'s' * (there != 1)}"
     closed = why_no_vm_starts(node.state)
     reasons = [f"{closed}, so nothing is started there"] if closed is not None else []

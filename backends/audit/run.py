@@ -101,8 +101,7 @@ async def ask_scheduler(
 async def _survey(backend: Backend, cluster: Cluster) -> Survey:
     if (stale := cluster.stale_pacemaker()) is not None:
         raise Refused(with_reason("the cluster state is outdated", stale.reason))
-    if cluster.limitation:
-        raise Refused(cluster.limitation)
+    cluster.require_states()
     return await survey_nodes(backend, cluster)
 
 

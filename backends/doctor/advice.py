@@ -16,7 +16,6 @@ from backends.model.findings import Code, Doubt, Finding, Report, State, Topic
 from backends.model.impact import Effect, Start
 from backends.model.plan import Action, ActionKind, Unchecked, Verdict, VerdictKind
 from backends.model.replace import replace
-from backends.model.report import NOT_IN_A_REPORT
 from backends.model.text import with_label, with_reason
 
 FRESH_S = 180.0
@@ -180,8 +179,8 @@ def list_unchecked(report: Report, actions: Iterable[Action]) -> tuple[Unchecked
                 grave = _may_find_other_data(report, action.resource)
             if grave or _subject(finding) not in doubts:
                 doubts[_subject(finding)] = Unchecked(_subject(finding), finding.seen, grave)
-    if doubts and report.is_from_file:
-        return (Unchecked("the nodes", NOT_IN_A_REPORT),)
+    if doubts and report.common_doubt:
+        return (Unchecked("the nodes", report.common_doubt),)
     return tuple(sorted(doubts.values(), key=lambda each: not each.needs_consent))
 
 

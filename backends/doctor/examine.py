@@ -59,6 +59,7 @@ from backends.model.findings import (
 from backends.model.impact import HARMLESS, Start
 from backends.model.plan import Prediction
 from backends.model.replace import replace
+from backends.model.report import NOT_IN_A_REPORT
 from backends.model.text import with_reason
 
 _COMMON = Check(Topic.NODE, "answers", lambda _: (), common_probes.probes, on_every_node=("login",))
@@ -303,7 +304,7 @@ def judge(context: CheckContext, checks: Sequence[Check] = CHECKS) -> Report:
         huge_pages=page_budget(context),
         servers=list_servers(context),
         fallbacks=list_fallbacks(context),
-        is_from_file=context.cluster.report is not None,
+        common_doubt=NOT_IN_A_REPORT if context.cluster.report else None,
     )
 
 

@@ -12,7 +12,7 @@ from backends.model.errors import Refused, Unknown
 from backends.model.findings import Facts, Probe
 from backends.model.plan import Action, Command, FailedOperation, Prediction
 from backends.model.replace import replace
-from backends.model.report import Viewing
+from backends.model.report import needs_cluster
 from backends.model.timeline import HistoryPosition
 
 
@@ -33,6 +33,14 @@ class PastBackend(Backend):
     @property
     def present(self) -> Backend:
         return self._present or self
+
+    def why_unavailable(self, what: str) -> str | None:
+        return needs_cluster(what).what if self.record.report else None
+
+    def explain_read_only(self) -> tuple[str, str]:
+        if self.record.report:
+            return "this is a report", "open the live cluster"
+        return super().explain_read_only()
 
     async def open(self) -> None:
         """List the recorded inputs, and build the cluster state of the moment.
@@ -57,7 +65,7 @@ class PastBackend(Backend):
     async def go(self, at: float) -> None:
         """Show another moment. Raises `Unknown`, and what `predict` raises."""
         moment = await self.record.moment(at)
-        cluster = replace(await self.record.cluster(moment), report=Viewing.report)
+        cluster = replace(await self.record.cluster(moment), report=self.record.report)
         self._moment = moment
         stale = tuple(StaleSource("the record", node, at, why) for node, why in self._unreachable())
         place = self.record.files.index(moment.decision.file) + 1 if moment.decision.file else 0
@@ -95,7 +103,7 @@ class PastBackend(Backend):
         return self.moment.at
 
     def _unreachable(self) -> Sequence[tuple[str, str]]:
-        if Viewing.report:
+        if self.record.report:
             return ()  # No node has stopped answering. The events say whose records are missing.
         return sorted(self.record.unreachable.items())
 

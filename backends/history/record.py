@@ -31,6 +31,7 @@ from backends.model.failures import FailedOperation, OperationError
 from backends.model.logs import LogRequest
 from backends.model.plan import Action, Command, Prediction
 from backends.model.replace import replace
+from backends.model.report import OpenReport
 from backends.model.text import span_text
 from backends.model.timeline import Entry
 from backends.pacemaker.agents import KNOWN, Agents
@@ -64,6 +65,8 @@ class ClusterHistory(ABC):
 
     def __init__(self, agents: Agents = KNOWN) -> None:
         self.agents = agents
+        self.report: OpenReport | None = None
+        """The report that has these records; `None` if they are on the nodes."""
         self.files: tuple[PeFile, ...] = ()
         self.unreachable: dict[str, str] = {}
         self.dc: str | None = None

@@ -17,6 +17,7 @@ from msgspec import Struct
 
 from backends.model.cluster_shell import ClusterShell
 from backends.model.daemons import Daemons
+from backends.model.errors import Refused
 from backends.model.migration import DirtyCount
 from backends.model.record import Record
 from backends.model.report import OpenReport
@@ -571,6 +572,15 @@ class Cluster:
     def limitation(self) -> str | None:
         """Why the state of the resources is not known, if a report does not tell it."""
         return self.report.limitation if self.report else None
+
+    def require_states(self) -> None:
+        """Raise `Refused` unless the state of the resources is known."""
+        if self.limitation:
+            raise Refused(self.limitation)
+
+    def count_vms(self, node: str) -> int | None:
+        """Return how many VMs are on the node; `None` if that is not known."""
+        return None if self.limitation else sum(vm.node == node for vm in self.vms)
 
     @property
     def is_live(self) -> bool:

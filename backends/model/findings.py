@@ -433,8 +433,8 @@ class Report:
     """Whether it is for an operation that waits for running jobs, so that they fail nothing."""
     failing_starts: Mapping[str, str] = field(default_factory=dict)
     """Why a planned start is sure to fail, by VM. Only the checks before a stop find these."""
-    is_from_file: bool = False
-    """Whether it is about a cluster's report, so that no node could be asked."""
+    common_doubt: str | None = None
+    """One sentence for all unknown findings, if there were no nodes to ask."""
 
     @property
     def wrong(self) -> bool:

@@ -31,7 +31,8 @@ class OpenReport(Struct, frozen=True):
 
 
 class Viewing:
-    """What this process shows. The command line sets it before anything is read."""
+    """The report that this process shows, for what has no cluster to ask: the clock, the journal
+    and the JSON output. Everything else asks `Cluster.report`."""
 
     report: OpenReport | None = None
 

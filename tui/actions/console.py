@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 
 from backends.console import GuestConsole
 from backends.model.cluster import Cluster
-from backends.model.report import needs_cluster
 from tui.action import ActionSpec, Scope
 from tui.session.runner import NO_VM, ActionRunner
 from widgets.base.selection import Selection
@@ -38,8 +37,8 @@ class ConsoleAction:
     def objection(self, chosen: Selection) -> str | None:
         if self._runner.backend.cluster.history_position is not None:
             return "the console is not available while you are viewing the past"
-        if self._runner.backend.cluster.report:
-            return needs_cluster("a console").what
+        if why := self._runner.backend.why_unavailable("a console"):
+            return why
         return None if self._runner.selected_vm(chosen) is not None else NO_VM
 
     def begin(self, chosen: Selection) -> None:

@@ -9,7 +9,6 @@ from textual.content import Content
 from backends.guest import read_xml
 from backends.model.cluster import VM, Cluster
 from backends.model.errors import VmferryError
-from backends.model.report import needs_cluster
 from tui.action import ActionSpec, Scope
 from tui.session.runner import NO_VM, ActionRunner
 from widgets.base.selection import Selection
@@ -33,8 +32,8 @@ class DomainAction:
         return cluster.is_live and chosen.vm is not None
 
     def objection(self, chosen: Selection) -> str | None:
-        if self._runner.backend.cluster.report:
-            return needs_cluster("a domain's XML").what
+        if why := self._runner.backend.why_unavailable("a domain's XML"):
+            return why
         return NO_VM if chosen.vm is None else None
 
     def begin(self, chosen: Selection) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from backends.model.cluster import Cluster
-from backends.model.report import needs_cluster
 from tui.action import ActionSpec, Scope
 from tui.session.runner import NO_NODE, ActionRunner
 from widgets.base.selection import Selection
@@ -25,8 +24,8 @@ class ShellAction:
         return self.objection(chosen) is None
 
     def objection(self, chosen: Selection) -> str | None:
-        if self._runner.backend.cluster.report:
-            return needs_cluster("a shell").what
+        if why := self._runner.backend.why_unavailable("a shell"):
+            return why
         if self._runner.read_only:
             return "vmferry is in read-only mode, so it cannot open a shell"
         return NO_NODE if chosen.node is None else None

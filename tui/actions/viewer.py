@@ -11,7 +11,6 @@ from backends.model.access import Access
 from backends.model.cluster import VM, Cluster, VMState
 from backends.model.errors import CommandFailed, VmferryError
 from backends.model.replace import replace
-from backends.model.report import needs_cluster
 from backends.viewer.command import Listener, build_command, find_listener, list_missing_settings
 from backends.viewer.relay import require_relay
 from backends.viewer.window import find_obstacle, show_window
@@ -49,8 +48,8 @@ class ViewerAction:
     def objection(self, chosen: Selection) -> str | None:
         if self._backend.cluster.history_position is not None:
             return "the console is not available while you are viewing the past"
-        if self._backend.cluster.report:
-            return needs_cluster("a console").what
+        if why := self._backend.why_unavailable("a console"):
+            return why
         vm = self._runner.selected_vm(chosen)
         if vm is None:
             return NO_VM

@@ -56,6 +56,7 @@ from backends.model.errors import BadConfiguration
 from backends.model.migration import DEFAULT_POLICY, MigrationPolicy, parse_pause_ms
 from backends.model.other_cib import OtherCib
 from backends.model.replace import replace
+from backends.model.report import OpenReport
 from backends.pacemaker.agents import Agent
 from tui.cli.report_names import host_in, names_file
 from tui.cli.ssh_hosts import is_configured
@@ -146,6 +147,8 @@ class Target(msgspec.Struct, frozen=True):
     """The file or folder that is shown in place of a cluster."""
     contents: ReportContents | None = None
     """Of that report, once `Session.prepare` has read it."""
+    opened: OpenReport | None = None
+    """Its name, its end, and what it cannot tell."""
     read_only: bool = False
     other_cib: OtherCib | None = None
     """What this machine's tools read instead of the live CIB. Nothing may be changed then."""

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from backends.model.report import Viewing
 from tui.cli.config import Target
 
 if TYPE_CHECKING:
@@ -58,10 +57,9 @@ def _read_history(target: Target) -> ReportHistory:
     from backends.history.report.limited import LimitedHistory
     from backends.pacemaker.agents import Agents
 
-    assert target.contents is not None and Viewing.report is not None
-    if limitation := Viewing.report.limitation:
-        return LimitedHistory(target.contents, Agents(target.agents), limitation)
-    return ReportHistory(target.contents, Agents(target.agents))
+    assert target.contents is not None and target.opened is not None
+    history = ReportHistory if target.opened.limitation is None else LimitedHistory
+    return history(target.contents, Agents(target.agents), target.opened)
 
 
 def _login(target: Target) -> Login:

@@ -72,11 +72,11 @@ def _open_report(target: Target, path: Path) -> Target:
     contents = read_report(path)
     limitation = find_limitation(contents.cib)
     warnings = (*(() if limitation else list_caveats(contents)), *contents.damage)
-    Viewing.report = OpenReport(contents.name, contents.ended_at, warnings, limitation)
-    say(f"{Viewing.report.text}, not a live cluster", Tone.WARNING, err=True)
-    for warning in Viewing.report.warnings:
+    Viewing.report = opened = OpenReport(contents.name, contents.ended_at, warnings, limitation)
+    say(f"{opened.text}, not a live cluster", Tone.WARNING, err=True)
+    for warning in opened.warnings:
         say(f"! {warning}", Tone.WARNING, err=True)
-    return replace(target, name=contents.name, contents=contents, hooks=())
+    return replace(target, name=contents.name, contents=contents, opened=opened, hooks=())
 
 
 def _apply_environment(target: Target) -> Target:

@@ -14,7 +14,6 @@ from backends.model.errors import VmferryError
 from backends.model.findings import Code, Finding, Report, State
 from backends.model.plan import Verdict
 from backends.model.replace import replace
-from backends.model.report import NOT_IN_A_REPORT
 from backends.operations.planning.completion import advise
 from tui.action import ActionSpec, Scope
 from tui.session.runner import ActionRunner
@@ -133,8 +132,7 @@ class DoctorService:
     def _take(self, report: Report, version: CibVersion | None) -> None:
         known, report = self.examination, _keep_blocked_ports(self.report, report)
         self.report, self._version = report, version
-        if report.is_from_file:
-            report = _with_one_doubt(report)
+        report = _with_one_doubt(report)
         new, gone = new_and_gone(known.report, report)
         self.set_examination(
             Examination(
@@ -208,9 +206,11 @@ def _keep_blocked_ports(before: Report | None, report: Report) -> Report:
 
 
 def _with_one_doubt(report: Report) -> Report:
-    """Say only once what a cluster's report cannot show."""
+    """Replace the unknown findings by their common cause, if they have one."""
+    if report.common_doubt is None:
+        return report
     doubts = [each for each in report.findings if each.state is State.UNKNOWN]
-    one = [replace(each, seen=NOT_IN_A_REPORT, node=None, vm=None) for each in doubts[:1]]
+    one = [replace(each, seen=report.common_doubt, node=None, vm=None) for each in doubts[:1]]
     known = [each for each in report.findings if each.state is not State.UNKNOWN]
     return replace(report, findings=tuple(sorted((*known, *one), key=lambda f: f.state.rank)))
 

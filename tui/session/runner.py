@@ -133,20 +133,15 @@ class ActionRunner:
 
     @property
     def why_read_only(self) -> str:
-        if self.backend.cluster.report:
-            return "nothing can be changed, because this is a report"
-        other = self.backend.other_cib
-        return other.text if other else "vmferry was started with --read-only"
+        why, _fix = self.backend.explain_read_only()
+        return why
 
     def _explain_read_only(self) -> str | None:
         """Say why no plan can be confirmed, and what to do about it. `None` if plans can be."""
         if not self.read_only:
             return None
-        if self.backend.cluster.report:
-            return "This is a report. To carry this out, open the live cluster."
-        other = self.backend.other_cib
-        fix = other.fix if other else "start vmferry without --read-only"
-        return f"read-only: {self.why_read_only}. To carry this out, {fix}."
+        why, fix = self.backend.explain_read_only()
+        return f"read-only: {why}. To carry this out, {fix}."
 
     @property
     def context(self) -> Context:

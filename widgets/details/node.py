@@ -40,8 +40,8 @@ def node_lines(
         left = None if used is None or total is None else total - used
         yield field("memory", f"{bytes_text(used)} of {bytes_text(total)}")
         yield field("", f"{bytes_text(left)} left")
-    if not cluster.limitation:
-        yield field("VMs", sum(vm.node == node.name for vm in cluster.vms))
+    if (count := cluster.count_vms(node.name)) is not None:
+        yield field("VMs", count)
     for domain in node.unmanaged_domains:
         yield field("no resource", f"{domain.name}, {bytes_text(domain.memory_bytes)}")
     yield from _if_lost(cluster, node)
@@ -72,7 +72,7 @@ def node_lines(
 
 def _if_lost(cluster: Cluster, node: Node) -> Iterator[Content]:
     """Whether its VMs would find memory on the other nodes."""
-    if cluster.report or not node.can_host or not any(vm.node == node.name for vm in cluster.vms):
+    if cluster.report or not node.can_host or not cluster.count_vms(node.name):
         return
     unplaced = find_stranded(cluster, node)
     if unplaced is None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from enum import StrEnum
 
@@ -56,14 +55,13 @@ def entries(
 ) -> Iterator[Entry]:
     """All possible lines."""
     if nodes:
-        counts = Counter(vm.node for vm in cluster.vms)
         for node in cluster.nodes:
             problems = assessment.health.nodes.get(node.name, ())
             stale = cluster.stale_pacemaker() is not None
             yield Entry(
                 node=node,
                 problems=problems,
-                count=None if cluster.limitation else counts[node.name],
+                count=cluster.count_vms(node.name),
                 stale=stale,
                 resting=assessment.health.describe_resting(node.name),
             )

@@ -14,7 +14,6 @@ from backends.model.findings import Facts, Probe
 from backends.model.logs import LogRequest
 from backends.model.plan import Action
 from backends.model.replace import replace
-from backends.model.report import Viewing
 from backends.pacemaker.scheduler import losses as node_losses
 
 
@@ -26,7 +25,7 @@ class ReportBackend(PastBackend):
         end = await self.record.present()
         self._moment = Moment(end.at, end, end.text)
         cluster = await self.record.cluster(self._moment)
-        self._states.publish(replace(cluster, taken_at=end.at, report=Viewing.report))
+        self._states.publish(replace(cluster, taken_at=end.at, report=self.record.report))
 
     async def settled(self, *, within_s: float = 2.0) -> Cluster:
         return self.cluster

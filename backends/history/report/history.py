@@ -23,6 +23,7 @@ from backends.history.report.lowering import lowered
 from backends.history.report.tools import read_empty_cib
 from backends.model.errors import Unknown, Unreachable, VmferryError
 from backends.model.logs import LogRequest
+from backends.model.report import OpenReport
 from backends.model.text import moment_text
 from backends.model.timeline import Entry
 from backends.pacemaker.agents import KNOWN, Agents
@@ -68,12 +69,15 @@ class LocalTools(HistorySource):
 class ReportHistory(NodeHistory):
     """The records in a report. Its end is the present."""
 
-    def __init__(self, contents: ReportContents, agents: Agents = KNOWN) -> None:
+    def __init__(
+        self, contents: ReportContents, agents: Agents = KNOWN, report: OpenReport | None = None
+    ) -> None:
         self._logs = ReportLogs(contents)
         offset_s = self._logs.offset_s or 0
         self.tools = LocalTools(offset_s)
         self.contents = contents
         super().__init__(self.tools, agents)
+        self.report = report
         self.offset_s = offset_s
         self._folders = {*contents.logs, *(file.node for file in contents.inputs)}
         self._inputs = {self._logs.date(file): data for file, data in contents.inputs.items()}

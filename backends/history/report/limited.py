@@ -4,12 +4,10 @@ from __future__ import annotations
 
 from backends.history.record import Moment
 from backends.history.report.cibs import has_status
-from backends.history.report.contents import ReportContents
 from backends.history.report.history import ReportHistory
 from backends.model.cluster import Cluster, Node
 from backends.model.errors import Refused
 from backends.model.replace import replace
-from backends.pacemaker.agents import Agents
 from backends.pacemaker.config.resolver import ResolvedConfig
 from backends.pacemaker.status import Status
 from backends.pacemaker.xml import parse
@@ -17,10 +15,6 @@ from backends.pacemaker.xml import parse
 
 class LimitedHistory(ReportHistory):
     """Has only what vmferry reads itself: the configuration, the events and the nodes' states."""
-
-    def __init__(self, contents: ReportContents, agents: Agents, limitation: str) -> None:
-        super().__init__(contents, agents)
-        self._limitation = limitation
 
     async def _ask_status(self, moment: Moment) -> Status:
         read = await self._parsed(moment.cib, None, moment.at)
@@ -38,4 +32,5 @@ class LimitedHistory(ReportHistory):
         return replace(cluster, vms=tuple(replace(vm, obstacles=()) for vm in cluster.vms))
 
     def copy_for_tools(self, moment: Moment) -> bytes:
-        raise Refused(self._limitation)
+        assert self.report is not None and self.report.limitation is not None
+        raise Refused(self.report.limitation)

@@ -14,7 +14,8 @@ from backends.backend import Backend
 from backends.doctor.examine import examine
 from backends.journal.store import Journal
 from backends.model.audit import Audit, Fate, LossReport
-from backends.model.report import Viewing, current_time
+from backends.model.cluster import Cluster
+from backends.model.report import current_time
 from backends.model.text import all_of, any_of, moment_text, some_of, with_reason
 from backends.operations.workflows.fence_test import read_last_fencings
 from tui.cli.context import run, takes_hosts
@@ -43,31 +44,31 @@ def audit(session: Session, pairs: bool, as_json: bool) -> int:
 
     The exit code is 0 if the cluster survives each of these failures, and 1 if it does not.
     """
-    found, fenced, name = run(_audit(session.connect(session.prepare()), pairs=pairs))
+    found, fenced, cluster = run(_audit(session.connect(session.prepare()), pairs=pairs))
     if as_json:
-        emit(audit_document(found, fenced, cluster=name))
+        emit(audit_document(found, fenced, cluster=cluster.name))
     else:
         _show(found, current_time())
-        _show_fencings(fenced, current_time())
+        _show_fencings(fenced, cluster, current_time())
     return ExitCode.DONE if found.is_survived else ExitCode.FAILED
 
 
 Fencings = Mapping[str, float | None]
 
 
-async def _audit(backend: Backend, *, pairs: bool) -> tuple[Audit, Fencings, str | None]:
+async def _audit(backend: Backend, *, pairs: bool) -> tuple[Audit, Fencings, Cluster]:
     async with backend:
         report = await examine(backend, is_thorough=True)
         found = await with_authors(backend, await ask(backend, pairs=pairs, report=report))
-        return found, await read_last_fencings(backend, Journal.default()), backend.cluster.name
+        return found, await read_last_fencings(backend, Journal.default()), backend.cluster
 
 
-def _show_fencings(fenced: Fencings, now: float) -> None:
+def _show_fencings(fenced: Fencings, cluster: Cluster, now: float) -> None:
     """When the power of each node was last cut by a fence device."""
     proven = [f"{node} ({moment_text(at, now)})" for node, at in fenced.items() if at is not None]
     words = [f"fencing has worked for {all_of(proven)}"] if proven else []
     unproven = [node for node, at in fenced.items() if at is None]
-    if unproven and Viewing.report:
+    if unproven and cluster.report:
         words.append(f"the report does not show whether fencing works for {any_of(unproven)}")
     elif unproven:
         test = "`vmferry fence-test` tests fencing by cutting the power to an empty node"

@@ -174,14 +174,14 @@ def _show_nodes(cluster: Cluster) -> None:
 
 
 def _node_row(cluster: Cluster, node: Node) -> tuple[Cell, ...]:
-    count = sum(node.name == vm.node for vm in cluster.vms)
+    count = cluster.count_vms(node.name)
     return (
         Cell(node.name),
         Cell(_node_state(node), _NODE_TONE.get(node.state)),
         Cell(percent_text(node.cpu_percent), right=True),
         Cell(bytes_text(node.memory_used_bytes), right=True),
         Cell(bytes_text(node.memory_bytes), right=True),
-        Cell(UNKNOWN if cluster.limitation else str(count), right=True),
+        Cell(UNKNOWN if count is None else str(count), right=True),
         _libvirt_cell(cluster, node),
     )
 

@@ -130,9 +130,8 @@ def _nodes(cluster: Cluster) -> Iterator[str]:
     yield "| node | state | VMs |"
     yield "|---|---|---|"
     for node in cluster.nodes:
-        there = [vm.id for vm in cluster.vms if vm.node == node.name]
-        count = "?" if cluster.limitation else len(there)
-        yield f"| {plain(node.name)} | {node.state.value} | {count} |"
+        count = cluster.count_vms(node.name)
+        yield f"| {plain(node.name)} | {node.state.value} | {'?' if count is None else count} |"
 
 
 def _vms(vms: Iterable[VM]) -> Iterator[str]:

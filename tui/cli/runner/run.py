@@ -161,8 +161,7 @@ def invoke(
         except TimeoutError:
             raise TimedOut("no node responded in time", fix="nothing was changed") from None
         try:
-            if limitation := context.backend.cluster.limitation:
-                raise Refused(limitation)
+            context.backend.cluster.require_states()
             with suppress(TimeoutError):  # The files of the domains may be on storage that hangs.
                 async with asyncio.timeout(within_s and within_s / 20):
                     await context.backend.with_domains()
