@@ -39,7 +39,7 @@ class PastBackend(Backend):
 
     def explain_read_only(self) -> tuple[str, str]:
         if self.record.report:
-            return "this is a report", "open the live cluster"
+            return "a report cannot be changed", "open the live cluster"
         return super().explain_read_only()
 
     async def open(self) -> None:

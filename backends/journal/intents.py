@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from msgspec import Struct, field
 
 from backends.journal.fingerprint import Fingerprint, Recorded
-from backends.model.change import ChangeKind, Step
+from backends.model.change import ChangeKind, ChangeStep
 from backends.model.cluster import Constraint
 from backends.model.consent import AcceptedLoss, MigrationTerms
 from backends.model.plan import Command
@@ -150,8 +150,8 @@ class ChangeIntent(VMIntent, frozen=True, kw_only=True):
     """`kind` is a `ChangeKind`. Without a VM it is about a node, or the cluster."""
 
     node: str | None = field(default=None, name="source")
-    steps: tuple[Step, ...] = ()
-    undo: tuple[Step, ...] = ()
+    steps: tuple[ChangeStep, ...] = ()
+    undo: tuple[ChangeStep, ...] = ()
     undoes: float | None = None
     """As for a move."""
     undo_until: float | None = None

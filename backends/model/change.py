@@ -34,7 +34,7 @@ class ChangeKind(StrEnum):
     CONFIRM_FENCING = "confirm fencing"
 
 
-class Outcome(StrEnum):
+class ExpectedState(StrEnum):
     """What the cluster state must show before the next command is sent, and at the end."""
 
     RUNNING = "running"
@@ -56,12 +56,12 @@ class Outcome(StrEnum):
     NOT_PREFERRED = "not preferred"
 
 
-class Step(Struct, frozen=True):
+class ChangeStep(Struct, frozen=True):
     """One command, and what proves its effect."""
 
     command: Command
     until: str
-    """An `Outcome`. It is a plain string, so that a journal of a later version can be read."""
+    """An `ExpectedState`. It is a plain string, so that a later version's journal can be read."""
     node: str = ""
     """The node that `until` is about, if it is not that of the change."""
     bystander: str | None = None
@@ -93,8 +93,8 @@ class Change(Struct, frozen=True):
     about the whole cluster."""
 
     kind: ChangeKind
-    steps: tuple[Step, ...]
-    undo: tuple[Step, ...] = ()
+    steps: tuple[ChangeStep, ...]
+    undo: tuple[ChangeStep, ...] = ()
     """Takes it back. Empty if that is not possible."""
     vm: str = ""
     """For most kinds, this may also be a resource that runs no VM."""

@@ -145,13 +145,15 @@ async def _at_rest(cib: bytes, rest_s: float) -> list[Row]:
         service = AuditService(SimpleNamespace(backend=backend, ui=ui))
         service.begin()
         await answered.wait()
-        assert not service.audit.may_expire, "an audit that expires is repeated, which is no rest"
+        assert not service.choose_shown().may_expire, (
+            "an audit that expires is repeated, which is no rest"
+        )
         backend.used_s.clear()
         began = time.process_time()
         for second in range(round(rest_s)):
             backend.sample(second)
             service.follow()
-            assert service.audit.is_survived and summary(service.audit, 0)
+            assert service.choose_shown().is_survived and summary(service.choose_shown(), 0)
             await asyncio.sleep(1)
         here = (time.process_time() - began) / rest_s
         there = max(backend.used_s.values(), default=0) / rest_s

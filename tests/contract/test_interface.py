@@ -21,7 +21,7 @@ from backends.model.impact import Effect
 from backends.model.plan import ActionKind, VerdictKind
 from backends.operations.progress import Stage
 from backends.operations.supervising.rescue.mode import RescueMode
-from backends.operations.workflows.evacuation.plan import EvacuationWay, Outcome
+from backends.operations.workflows.evacuation.plan import Departure, EvacuationWay
 from support.cli.fixtures import Vmferry
 from support.cli.still_backend import StillBackend
 from tui.cli.config import AgentEntry, ClusterEntry, Configuration, HookEntry
@@ -170,7 +170,7 @@ def test_the_exit_codes() -> None:
             "migrate|move|restart|start|stop|recover|reload|promote|demote|fence|other",
         ),
         (EvacuationWay, "VM by VM|by standby"),
-        (Outcome, "moves live|is restarted elsewhere|is stopped|stays"),
+        (Departure, "moves live|is restarted elsewhere|is stopped|stays"),
         (RescueMode, "abort|recover|cut|guard"),
         (State, "wrong|unknown|warning|ok|not used"),
         (

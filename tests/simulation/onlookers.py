@@ -92,6 +92,6 @@ def read_header(controller: Controller) -> str:
     line.set_reactive(StatusLine.cluster, controller.runner.backend.cluster)
     line.set_reactive(StatusLine.health, assessment.health)
     line.set_reactive(StatusLine.rebooting, assessment.rebooting)
-    line.set_reactive(StatusLine.audit, audits.audit)
+    line.set_reactive(StatusLine.audit, audits.choose_shown())
     line.set_reactive(StatusLine.is_auditing, audits.is_checking)
     return "  ".join(each.plain for each in line._fitted(_WIDTH))

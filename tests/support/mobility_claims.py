@@ -12,7 +12,7 @@ from backends.doctor.mobility import assess_mobility, best_mobility
 from backends.doctor.text import verdict
 from backends.model.cluster import VM, Cluster
 from backends.model.findings import Report
-from backends.operations.workflows.evacuation.plan import EvacuationWay, Outcome, list_vms_on
+from backends.operations.workflows.evacuation.plan import Departure, EvacuationWay, list_vms_on
 from backends.operations.workflows.evacuation.preconditions import why_cannot_evacuate
 from backends.operations.workflows.evacuation.prediction import plan_evacuation
 from widgets.base.marks import MOBILITY_BADGES, MOBILITY_MARKS, badges, state_mark
@@ -78,7 +78,7 @@ async def of_the_plan(
     here = {vm.id for vm in list_vms_on(backend.cluster, node)}
     for leaving in plan.vms:
         kind = told[leaving.vm].kind
-        moves_live = leaving.fate(EvacuationWay.VM_BY_VM) is Outcome.LIVE
+        moves_live = leaving.fate(EvacuationWay.VM_BY_VM) is Departure.LIVE
         if leaving.vm not in here or kind is MobilityKind.UNKNOWN:
             continue
         explained = kind is MobilityKind.SIDE_EFFECTS and leaving.why is not None

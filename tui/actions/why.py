@@ -12,7 +12,7 @@ from textual.content import Content
 
 from backends.analysis import placement
 from backends.analysis.health.advice import lead_with_mobility, list_causes, omit_told_remainders
-from backends.analysis.health.problems import Assessment, Health, Problem, Step
+from backends.analysis.health.problems import Assessment, Health, Problem, Suggestion
 from backends.analysis.health.restarts import RESET, RESUMED, UP
 from backends.analysis.health.text import moment_of
 from backends.history.why.advice import advisable
@@ -226,7 +226,7 @@ def _choose_placement(
 
 def _list_causes_and_steps(
     cluster: Cluster, assessment: Assessment, subject: str
-) -> tuple[list[Problem], list[Step]]:
+) -> tuple[list[Problem], list[Suggestion]]:
     """Return the problems of the subject, and the helpful steps that belong to none of them."""
     from tui.actions.why_text import keys_that_help, merge_steps
 

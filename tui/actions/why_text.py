@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from textual.content import Content
 
 from backends.analysis.health.events import Event
-from backends.analysis.health.problems import Health, Problem, ProblemKind, Step
+from backends.analysis.health.problems import Health, Problem, ProblemKind, Suggestion
 from backends.analysis.health.text import details, headline, step_text
 from backends.analysis.preconditions import unprotected
 from backends.analysis.states import Presence, presence
@@ -44,7 +44,7 @@ def explanation_text(
     past: Explanation | None,
     at: float,
     wrong: Sequence[Content] = (),
-    ways_out: Sequence[Step] = (),
+    ways_out: Sequence[Suggestion] = (),
     seen: Sequence[Event] = (),
 ) -> Content:
     """What is `wrong` with it now, whether and where it runs, and what happened to it last; then
@@ -66,7 +66,7 @@ def _plain(lines: Sequence[Content]) -> str:
     return "\n".join(each.plain for each in lines)
 
 
-def keys_that_help(cluster: Cluster, subject: str) -> tuple[Step, ...]:
+def keys_that_help(cluster: Cluster, subject: str) -> tuple[Suggestion, ...]:
     """What to press for a VM that migrates, or that was stopped. Problems have their own steps."""
     vm = cluster.vm(subject)
     if vm is None or cluster.history_position is not None:
@@ -74,18 +74,20 @@ def keys_that_help(cluster: Cluster, subject: str) -> tuple[Step, ...]:
     if cluster.migration(subject) is not None:
         if unprotected(cluster, vm) is not None:  # It can be neither aborted nor guarded.
             return (
-                Step("allow more downtime, so that the migration can finish", key=DOWNTIME.key),
+                Suggestion(
+                    "allow more downtime, so that the migration can finish", key=DOWNTIME.key
+                ),
             )
-        abort = Step("abort the migration without restarting the guest", key=ABORT.key)
+        abort = Suggestion("abort the migration without restarting the guest", key=ABORT.key)
         is_safe = vm.maintenance or vm.migrate_to_on_fail == "block"
         ways = "allow more downtime" if is_safe else "guard it, or allow more downtime"
-        return (abort, Step(f"{ways}, so that the migration can finish", key=DOWNTIME.key))
-    return (Step("start it", key="P"),) if presence(cluster, vm) is Presence.OFF else ()
+        return (abort, Suggestion(f"{ways}, so that the migration can finish", key=DOWNTIME.key))
+    return (Suggestion("start it", key="P"),) if presence(cluster, vm) is Presence.OFF else ()
 
 
 def merge_steps(
-    causes: Sequence[Problem], others: Sequence[Step]
-) -> tuple[list[Problem], list[Step]]:
+    causes: Sequence[Problem], others: Sequence[Suggestion]
+) -> tuple[list[Problem], list[Suggestion]]:
     """Add other steps to those of a migration's problem. Return the causes, and the steps left."""
     offered = {step.key for cause in causes for step in cause.steps}
     merged, left = list(causes), [step for step in others if step.key not in offered]
@@ -106,7 +108,7 @@ def cause_lines(health: Health, cause: Problem, at: float) -> list[Content]:
     ]
 
 
-def _step(step: Step) -> Content:
+def _step(step: Suggestion) -> Content:
     return keyed(step.key, step.text) if step.key else keyed("→", step_text(step))
 
 

@@ -265,7 +265,7 @@ class MainScreen(StackedScreen[None]):
         status.health = self.controller.health_monitor.assessment.health
         status.rebooting = self.controller.health_monitor.assessment.rebooting
         status.unread = len(self.controller.health_monitor.unread)
-        status.audit = self.controller.audits.audit
+        status.audit = self.controller.audits.choose_shown()
         status.is_auditing = self.controller.audits.is_checking
         status.audit_failure = self.controller.audits.failure
         status.marked = len(self.board.marked)

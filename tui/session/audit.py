@@ -84,10 +84,9 @@ class AuditService:
         self._with_memory: tuple[object, Audit] | None = None
         self._needed: Counter[str] = Counter()
 
-    @property
-    def audit(self) -> Audit | None:
-        """The answer to show. Our own moves leave it as it is, because their constraints and the
-        memory that they take twice are temporary. A lost node or a failure ends that."""
+    def choose_shown(self) -> Audit | None:
+        """Return the answer to show. Our own moves leave it as it is, because their constraints
+        and the memory that they take twice are temporary. A lost node or a failure ends that."""
         deciding = deciding_besides_moves(self._runner.backend.cluster)
         if not self._is_moving():
             self._before_moves = deciding
@@ -130,7 +129,7 @@ class AuditService:
     @property
     def is_checking(self) -> bool:
         """Whether the answer to show is still to come."""
-        return self.audit is None and self._can_ask() and self._is_outdated()
+        return self.choose_shown() is None and self._can_ask() and self._is_outdated()
 
     def begin(self) -> None:
         """Ask from now on. Before, the first board and the doctor have precedence."""

@@ -38,7 +38,7 @@ class FailoverView(View[LossTable]):
             else audits.failure
         )
         unfolded = self._shows_all or bool(self.filters)
-        audit = audits.audit
+        audit = audits.choose_shown()
         if audit is not None and audit.reports and cluster.report:
             audit = replace(audit, doubts=(NOT_IN_A_REPORT,))
         self.widget.show_audit(audit, cluster.taken_at, why, passing=unfolded)
@@ -55,6 +55,6 @@ class FailoverView(View[LossTable]):
         """The nodes whose failure would not be survived."""
         if self.services.health_monitor.assessment.health.is_at_rest:
             return None  # There is nothing to fail over.
-        audit = self.services.audits.audit
+        audit = self.services.audits.choose_shown()
         fatal = sum(not report.is_survived for report in audit.reports) if audit else 0
         return Count(fatal, Tone.WARN) if fatal else None

@@ -20,7 +20,7 @@ from backends.analysis.health.problems import (
     Health,
     Problem,
     ProblemKind,
-    Step,
+    Suggestion,
 )
 from backends.analysis.health.text import casualties_text, headline, moment_of, unnamed
 from backends.analysis.states import SILENT, presence
@@ -326,14 +326,14 @@ def _unexplained(cluster: Cluster) -> tuple[StaleSource, ...]:
     return tuple(s for s in cluster.stale if s.source != "libvirt" or s.node not in lost)
 
 
-def _steps(health: Health) -> tuple[Step, ...]:
+def _steps(health: Health) -> tuple[Suggestion, ...]:
     """What helps with the worst problem, if that keeps the whole cluster from recovering. The keys
     for a single VM act on the selection: `n` and `w` lead to them."""
     worst = health.worst
     return worst.steps if worst is not None and worst.vm is None and health.is_outage else ()
 
 
-def _next(steps: Sequence[Step]) -> Content:
+def _next(steps: Sequence[Suggestion]) -> Content:
     words = (
         Content.assemble(
             styled(step.text), (f" ({own_key(step.key)})" if step.key else "", "bold $primary")

@@ -11,7 +11,7 @@ from backends.analysis.health.problems import (
     Health,
     Problem,
     ProblemKind,
-    Step,
+    Suggestion,
 )
 from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.model.explanation import Explanation, PlacementReasons
@@ -58,7 +58,7 @@ def lead_with_mobility(causes: Sequence[Problem], vm: str, mobility: Mobility) -
     if problem is None or any(cause.grade is Grade.ERROR for cause in causes):
         return list(causes)
     command = shlex.join(("vmferry", "doctor", "--vm", vm))
-    step = Step("see what prevents a live migration", command, key="v")
+    step = Suggestion("see what prevents a live migration", command, key="v")
     others = [cause for cause in causes if cause.kind is not ProblemKind.MOVE]
     return [replace(problem, grade=Grade.WARNING, steps=(step,)), *others]
 
@@ -85,14 +85,14 @@ def omit_told_remainders(past: Explanation, causes: Sequence[Problem]) -> Explan
     return replace(past, remainders=tuple(left))
 
 
-def advise_on_finding(report: Report, finding: Finding) -> Iterator[Step]:
+def advise_on_finding(report: Report, finding: Finding) -> Iterator[Suggestion]:
     """Yield the doctor's fixes if they are short, or else the way to them."""
     fixes = report.fixes(finding)
     if len(fixes) <= _MOST_FIXES and all(map(_is_one_line, fixes)):
-        yield from (Step(_describe_fix(fix, finding)) for fix in fixes)
+        yield from (Suggestion(_describe_fix(fix, finding)) for fix in fixes)
         return
     only_vm = ("--vm", finding.vm) if finding.vm else ()
-    yield Step("see how to fix it", shlex.join(("vmferry", "doctor", *only_vm)))
+    yield Suggestion("see how to fix it", shlex.join(("vmferry", "doctor", *only_vm)))
 
 
 def _is_one_line(fix: Fix) -> bool:

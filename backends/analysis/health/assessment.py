@@ -49,7 +49,7 @@ from backends.analysis.health.problems import (
     HealthInputs,
     Problem,
     ProblemKind,
-    Step,
+    Suggestion,
     one_for_each_fault,
 )
 from backends.analysis.health.sightings import describe_sighting, step_for_sighting
@@ -256,7 +256,7 @@ def _of_cluster(cluster: Cluster) -> Iterator[Problem]:
         yield Problem(Grade.WARNING, ProblemKind.SILENCE, text)
     elif stale is not None:
         text = f"Pacemaker is not responding on any node: {stale.reason}"
-        look = Step("check the services on a node", "systemctl status pacemaker corosync")
+        look = Suggestion("check the services on a node", "systemctl status pacemaker corosync")
         yield Problem(Grade.ERROR, ProblemKind.SILENCE, text, steps=(look,))
     elif cluster.quorum is False:
         yield _no_quorum(cluster)
@@ -271,7 +271,7 @@ def _of_cluster(cluster: Cluster) -> Iterator[Problem]:
 def _no_quorum(cluster: Cluster) -> Problem:
     lost = all_of(list_lost_members(cluster))
     steps = (
-        Step(f"bring back {lost}, or repair the network between the nodes"),
+        Suggestion(f"bring back {lost}, or repair the network between the nodes"),
         *advise_lowering_votes(cluster),
     )
     return Problem(
@@ -280,7 +280,7 @@ def _no_quorum(cluster: Cluster) -> Problem:
         f"no quorum{lost and f' without {lost}'}",
         fault=QUORUM,
         meaning=meaning_of_no_quorum(cluster),
-        steps=steps if lost else (Step("count the votes", "corosync-quorumtool -s"),),
+        steps=steps if lost else (Suggestion("count the votes", "corosync-quorumtool -s"),),
     )
 
 
@@ -313,7 +313,8 @@ def _unclean(cluster: Cluster, name: str, error: str | None) -> Problem:
         return replace(waiting, text=f"{name} is unclean, and cannot be fenced without quorum")
     if not (failed := failed_fencings(cluster, name)):
         return replace(
-            waiting, steps=(Step("wait for fencing to finish, and do not start any VM by hand"),)
+            waiting,
+            steps=(Suggestion("wait for fencing to finish, and do not start any VM by hand"),),
         )
     reason = error or failed[-1].reason
     return replace(
@@ -358,7 +359,7 @@ def _of_node(cluster: Cluster, node: Node, known: HealthInputs) -> Iterator[Prob
         yield Problem(grade, ProblemKind.NODE, f"{name} {words}", node=name, fault=fault)
     if node.state not in LOST and _is_full(node):
         text = f"{name} is almost out of memory (over {_FULL_PERCENT} % used)"
-        balance = Step("move VMs to other nodes", "vmferry balance", "B")
+        balance = Suggestion("move VMs to other nodes", "vmferry balance", "B")
         yield Problem(Grade.WARNING, ProblemKind.NODE, text, node=name, steps=(balance,))
     if node.health is not None:
         grade = Grade.WARNING if node.health == "red" else Grade.NOTE
@@ -380,11 +381,11 @@ def _of_node(cluster: Cluster, node: Node, known: HealthInputs) -> Iterator[Prob
         yield Problem(Grade.WARNING, ProblemKind.SOURCE, text, node=name, fault=fault, steps=steps)
 
 
-def _steps_for_libvirt(node: Node) -> tuple[Step, ...]:
+def _steps_for_libvirt(node: Node) -> tuple[Suggestion, ...]:
     if node.hypervisor.state is HypervisorState.UNKNOWN and not node.hypervisor.is_late:
         return ()  # The node was not reached, so the daemon may be well.
     units = node.hypervisor.daemons.main or "libvirtd virtqemud"
-    return (Step(f"on {node.name}, check the daemon", f"systemctl status {units}"),)
+    return (Suggestion(f"on {node.name}, check the daemon", f"systemctl status {units}"),)
 
 
 _VM_PROBLEMS = {
@@ -425,15 +426,19 @@ def _outage(
     )
 
 
-def _steps_for_state(vm: VM) -> tuple[Step, ...]:
+def _steps_for_state(vm: VM) -> tuple[Suggestion, ...]:
     if vm.state is VMState.PAUSED:
-        return (Step(advise_on_pause(vm)),)
+        return (Suggestion(advise_on_pause(vm)),)
     if vm.state is not VMState.BLOCKED:
         return ()
-    logs = Step("show its logs, including libvirt's messages", f"vmferry logs --vm {vm.id}", "L")
+    logs = Suggestion(
+        "show its logs, including libvirt's messages", f"vmferry logs --vm {vm.id}", "L"
+    )
     if failed_migration(vm) is None or vm.missing:
         return (logs,)
-    return Step("recover it without restarting the guest", f"vmferry abort {vm.id}", "a"), logs
+    return Suggestion(
+        "recover it without restarting the guest", f"vmferry abort {vm.id}", "a"
+    ), logs
 
 
 def _of_vm(known: _Judged) -> Iterator[Problem]:
@@ -478,7 +483,9 @@ def _of_unidentified(cluster: Cluster) -> Iterator[Problem]:
     for vm in cluster.vms:
         if vm.is_unidentified and vm.state is VMState.RUNNING:
             text = f"cannot tell whether {vm.id} is running: its domain name could not be read"
-            look = Step("check its config file", shlex.join(("vmferry", "doctor", "--vm", vm.id)))
+            look = Suggestion(
+                "check its config file", shlex.join(("vmferry", "doctor", "--vm", vm.id))
+            )
             steps, fault = (look,), "names of domains"
             yield Problem(Grade.WARNING, ProblemKind.SOURCE, text, vm.id, fault=fault, steps=steps)
 
@@ -516,7 +523,7 @@ def confined_by_bans(cluster: Cluster, vms: Iterable[VM]) -> Iterator[Problem]:
         yield Problem(grade, ProblemKind.CONSTRAINT, text, vm.id, fault=fault, steps=steps)
 
 
-def _steps_for_bans(cluster: Cluster, vm: VM, bans: Sequence[Constraint]) -> tuple[Step, ...]:
+def _steps_for_bans(cluster: Cluster, vm: VM, bans: Sequence[Constraint]) -> tuple[Suggestion, ...]:
     if vm.state not in (VMState.RUNNING, VMState.STOPPED):
         return ()  # During a migration or after its failure, that could restart the guest.
     return advise_on_bans(cluster, vm, bans, may_be_intended=True)

@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from backends.analysis.constraints import list_bans_in_force, with_left_bans
 from backends.analysis.health.lifting import advise_on_bans
-from backends.analysis.health.problems import Step
+from backends.analysis.health.problems import Suggestion
 from backends.analysis.remedies import fix_for
 from backends.analysis.remote import (
     find_connection,
@@ -45,7 +45,7 @@ class Cause(Struct, frozen=True):
 
     fault: str
     reason: str = ""
-    steps: tuple[Step, ...] = ()
+    steps: tuple[Suggestion, ...] = ()
 
 
 def tell_cause(cause: Cause) -> str:
@@ -96,15 +96,19 @@ def why_offline(cluster: Cluster, name: str) -> Cause:
     fault, quoted = fault_of_lost(cluster, name), shlex.quote(name)
     boot = f"power it on and start {name_daemon(cluster, name)} there"
     if is_connection_disabled(cluster, name):
-        enable = Step("once Pacemaker Remote runs there, connect it", f"vmferry start {quoted}")
+        enable = Suggestion(
+            "once Pacemaker Remote runs there, connect it", f"vmferry start {quoted}"
+        )
         return Cause(fault, "its connection is disabled", (enable,))
     if failed := list_failed_connects(cluster, name):
         members = all_of(sorted({each.node for each in failed}))
-        retry = Step("once Pacemaker Remote runs there, connect again", f"vmferry cleanup {quoted}")
+        retry = Suggestion(
+            "once Pacemaker Remote runs there, connect again", f"vmferry cleanup {quoted}"
+        )
         return Cause(fault, f"the start of its connection failed on {members}", (retry,))
     steps = (
-        Step("find out why it left the cluster", f"vmferry why {name}"),
-        Step(f"if {name} does not rejoin by itself, {boot}"),
+        Suggestion("find out why it left the cluster", f"vmferry why {name}"),
+        Suggestion(f"if {name} does not rejoin by itself, {boot}"),
     )
     return Cause(fault, "", steps)
 
@@ -122,19 +126,19 @@ def why_starting(vm: VM, *, waits_for_lease: bool) -> Cause:
     """Explain the outage of a VM whose start is pending."""
     start = f"the start on {vm.node}" if vm.node else "the start"
     if waits_for_lease:
-        wait = Step(
+        wait = Suggestion(
             "wait about 140 s for the lost node's leases to expire; libvirt is busy until then"
         )
         return Cause(f"libvirt on {vm.node}", f"{start} is waiting for a sanlock lease", (wait,))
-    logs = Step("check the logs if it takes too long", f"vmferry logs --vm {vm.id}", "L")
+    logs = Suggestion("check the logs if it takes too long", f"vmferry logs --vm {vm.id}", "L")
     return Cause(start, f"{start} has not finished", (logs,))
 
 
-def steps_for_failure(failure: Failure, errors: Errors) -> tuple[Step, ...]:
+def steps_for_failure(failure: Failure, errors: Errors) -> tuple[Suggestion, ...]:
     """Return how to repair a failed resource that is no VM, if its error has a known remedy."""
     fix = fix_for(error) if (error := errors.get(failure)) else None
-    again = Step("then let Pacemaker try again", f"vmferry cleanup {failure.resource}")
-    return (Step(fix), again) if fix else ()
+    again = Suggestion("then let Pacemaker try again", f"vmferry cleanup {failure.resource}")
+    return (Suggestion(fix), again) if fix else ()
 
 
 def why_down(cluster: Cluster, vm: VM, failures: Sequence[Failure], errors: Errors) -> Cause:
@@ -155,7 +159,7 @@ def why_down(cluster: Cluster, vm: VM, failures: Sequence[Failure], errors: Erro
 def why_no_host(cluster: Cluster, vm: VM, errors: Errors) -> Cause | None:
     """Explain what keeps the nodes from starting the VM; `None` if nothing is known."""
     if disabled := _find_disabled_dependency(cluster, vm):
-        start = Step(f"start {disabled}", shlex.join(("vmferry", "start", disabled)))
+        start = Suggestion(f"start {disabled}", shlex.join(("vmferry", "start", disabled)))
         return Cause(f"disabled {disabled}", f"it needs {disabled}, which was shut down", (start,))
     hosts = [node for node in cluster.nodes if node.kind is not NodeKind.GUEST]
     usable = {node.name for node in hosts if node.can_host}
@@ -187,13 +191,15 @@ def _explain_barriers(
     reason = "; ".join(reasons)
 
     fault = reason
-    steps: list[Step] = []
+    steps: list[Suggestion] = []
     if bans := _list_bans(cluster, vm, usable):
         fault = f"VM {vm.id}"  # No other VM is down because of these bans.
         steps += advise_on_bans(cluster, vm, bans)
     for node in closed:
         if node.standby and node.state not in SILENT:
-            steps.append(Step(f"take {node.name} out of standby", f"vmferry unstandby {node.name}"))
+            steps.append(
+                Suggestion(f"take {node.name} out of standby", f"vmferry unstandby {node.name}")
+            )
             break  # One node is enough.
     return Cause(fault, reason, tuple(steps))
 
@@ -202,7 +208,7 @@ def _find_blocking_setting(cluster: Cluster, vm: VM) -> Cause | None:
     """Return a setting because of which Pacemaker does not try to start the VM."""
     if cluster.stops_all:
         unset = "crm_attribute --name stop-all-resources --delete"
-        end = Step("unset it", in_shell(unset, cluster.shell))
+        end = Suggestion("unset it", in_shell(unset, cluster.shell))
         return Cause("stop-all-resources", "stop-all-resources is set", (end,))
     if cluster.maintenance:
         return Cause("maintenance", "the cluster is in maintenance mode")
@@ -210,14 +216,14 @@ def _find_blocking_setting(cluster: Cluster, vm: VM) -> Cause | None:
         return Cause(
             f"VM {vm.id}",
             "it is in maintenance mode",
-            (Step("take it out of maintenance mode", key="H"),),
+            (Suggestion("take it out of maintenance mode", key="H"),),
         )
     if not vm.managed and not vm.failed:
-        manage = Step("let Pacemaker manage it", f"vmferry manage {vm.id}")
+        manage = Suggestion("let Pacemaker manage it", f"vmferry manage {vm.id}")
         return Cause(f"VM {vm.id}", "it is unmanaged", (manage,))
     if vm.locked_to is not None:
         reason = f"shutdown-lock allows it to start only on {vm.locked_to}"
-        return Cause(reason, reason, (Step(f"start Pacemaker on {vm.locked_to}"),))
+        return Cause(reason, reason, (Suggestion(f"start Pacemaker on {vm.locked_to}"),))
     return None
 
 
@@ -230,12 +236,14 @@ def _explain_failures(
     others = all_of(dict.fromkeys(node for node in alike if node != last.node))
     reason = failure_text(last, errors) + (others and f" (it also failed on {others})")
     fix = fix_for(error) if (error := errors.get(last)) else None
-    again = Step(
+    again = Suggestion(
         "clean up its failures, so that Pacemaker tries again",
         f"vmferry cleanup {last.resource}",
         "C" if last.resource == vm.id else None,
     )
-    return Cause(fault_of_failure(cluster, last), reason, (Step(fix or "fix that error"), again))
+    return Cause(
+        fault_of_failure(cluster, last), reason, (Suggestion(fix or "fix that error"), again)
+    )
 
 
 def _find_failed_dependencies(cluster: Cluster, vm: VM, nodes: set[str]) -> list[Failure]:

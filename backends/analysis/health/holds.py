@@ -7,7 +7,7 @@ from contextlib import suppress
 from datetime import datetime
 
 from backends.analysis.health.leftovers import describe_cost
-from backends.analysis.health.problems import Grade, Problem, ProblemKind, Step
+from backends.analysis.health.problems import Grade, Problem, ProblemKind, Suggestion
 from backends.model.cluster import Cluster, Migration, Phase
 from backends.model.record import Life, Record
 
@@ -27,7 +27,7 @@ def judge_holds(cluster: Cluster) -> Iterator[Problem]:
                 vm.id if vm else None,
                 fault=f"operation {record.run}",
                 meaning=describe_cost(record),
-                steps=(Step(f"ask {record.by} what the operation is waiting for"),),
+                steps=(Suggestion(f"ask {record.by} what the operation is waiting for"),),
             )
 
 

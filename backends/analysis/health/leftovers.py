@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from datetime import datetime
 
 from backends.analysis.constraints import is_under_way
-from backends.analysis.health.problems import Grade, Problem, ProblemKind, Step
+from backends.analysis.health.problems import Grade, Problem, ProblemKind, Suggestion
 from backends.model.cluster import Cluster
 from backends.model.cluster_shell import in_shell
 from backends.model.commands.node_commands import MARK_TIME, unmark_for_reboot
@@ -63,20 +63,20 @@ def _list_costs(record: Record) -> Iterator[str]:
         yield f"if a migration fails, Pacemaker will not restart {name}"
 
 
-def advise_on_record(cluster: Cluster, record: Record) -> Step:
+def advise_on_record(cluster: Cluster, record: Record) -> Suggestion:
     """Return the step that reverts a record whose operation has ended."""
     if record.unreadable is not None:
         query = ("crm_resource", "--resource", record.resource, "--query-xml")
         command = None if record.unreadable.is_later else shlex.join(query)
-        return Step(advise_on_unreadable(record), command)
+        return Suggestion(advise_on_unreadable(record), command)
     if record.is_of_release:
-        return Step("finish the release", shlex.join(("vmferry", "release", record.cause)))
+        return Suggestion("finish the release", shlex.join(("vmferry", "release", record.cause)))
     name = record.resource if find_unreadable(cluster, record.cause) else record.cause
     when = " when its migration has ended" if cluster.migration(record.cause) else ""
-    return Step(f"revert it{when}", shlex.join(("vmferry", "clear", name)), "c")
+    return Suggestion(f"revert it{when}", shlex.join(("vmferry", "clear", name)), "c")
 
 
-def advise_on_reboot(cluster: Cluster, record: Record) -> Step | None:
+def advise_on_reboot(cluster: Cluster, record: Record) -> Suggestion | None:
     """Return the step that continues a rolling reboot, if the operator of this leftover record has
     one that is unfinished. Reverting the record alone would leave it so."""
     if record.unreadable is not None or record.is_of_release:
@@ -84,10 +84,10 @@ def advise_on_reboot(cluster: Cluster, record: Record) -> Step | None:
     marks = filter(None, (node.rolling_reboot for node in cluster.nodes))
     if not any(mark.startswith(f"{record.by} since ") for mark in marks):
         return None
-    return Step("continue the unfinished rolling reboot, if you started it", _GO_ON, "Z")
+    return Suggestion("continue the unfinished rolling reboot, if you started it", _GO_ON, "Z")
 
 
-def _list_steps(cluster: Cluster, record: Record) -> tuple[Step, ...]:
+def _list_steps(cluster: Cluster, record: Record) -> tuple[Suggestion, ...]:
     revert = advise_on_record(cluster, record)
     if (go_on := advise_on_reboot(cluster, record)) is None:
         return (revert,)
@@ -144,8 +144,8 @@ def judge_leftovers(cluster: Cluster) -> Iterator[Problem]:
                 fault=f"rolling reboot of {mark}",
                 meaning="nobody else can start a rolling reboot",
                 steps=(
-                    Step("continue it, if you started it", _GO_ON),
-                    Step("or remove its mark", unmark),
+                    Suggestion("continue it, if you started it", _GO_ON),
+                    Suggestion("or remove its mark", unmark),
                 ),
             )
 
@@ -153,8 +153,8 @@ def judge_leftovers(cluster: Cluster) -> Iterator[Problem]:
 def judge_left_off(vm: str) -> Problem:
     """Return the problem of a VM that a rolling reboot shut down before it paused or stopped."""
     steps = (
-        Step("continue the rolling reboot", _GO_ON, "Z"),
-        Step("or end it and start the VM", "vmferry rolling-reboot --end --start"),
+        Suggestion("continue the rolling reboot", _GO_ON, "Z"),
+        Suggestion("or end it and start the VM", "vmferry rolling-reboot --end --start"),
     )
     text = f"{vm} is OFF until the rolling reboot continues"
     return Problem(Grade.ERROR, ProblemKind.ABANDONED, text, vm, fault=f"VM {vm}", steps=steps)

@@ -9,7 +9,7 @@ import shlex
 from collections.abc import Sequence
 
 from backends.analysis.health.leftovers import advise_on_record
-from backends.analysis.health.problems import Step
+from backends.analysis.health.problems import Suggestion
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
 from backends.model.cluster_shell import in_shell
 from backends.model.commands.constraint_commands import delete_constraint
@@ -26,13 +26,15 @@ def advise_on_constraint(cluster: Cluster, constraint: Constraint) -> str:
 
 def advise_on_bans(
     cluster: Cluster, vm: VM, bans: Sequence[Constraint], *, may_be_intended: bool = False
-) -> tuple[Step, ...]:
+) -> tuple[Suggestion, ...]:
     """Return the steps that remove these bans of the VM or its group."""
     has_record = any(vm.id in (each.resource, each.cause) for each in cluster.records)
     clear_fits = {*bans} == {*vm.constraints} and not has_record
     if clear_fits and len(bans) > 1:
         proviso = ", unless they are intentional" if may_be_intended else ""
-        return (Step(f"remove its bans{proviso}", shlex.join(("vmferry", "clear", vm.id)), "c"),)
+        return (
+            Suggestion(f"remove its bans{proviso}", shlex.join(("vmferry", "clear", vm.id)), "c"),
+        )
     abandoned = {name: r for r in cluster.records if r.is_abandoned for name in r.bans}
     steps = []
     for ban in bans:
@@ -45,7 +47,7 @@ def advise_on_bans(
         whose = "its ban" if ban.vm == vm.id else f"the ban of {ban.vm}"
         command = advise_on_constraint(cluster, ban)
         key = "c" if clear_fits else None
-        steps.append(Step(f"remove {whose} from {ban.node}{proviso}", command, key))
+        steps.append(Suggestion(f"remove {whose} from {ban.node}{proviso}", command, key))
     return tuple(dict.fromkeys(steps))
 
 

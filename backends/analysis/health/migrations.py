@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterator
 
-from backends.analysis.health.problems import Grade, Problem, ProblemKind, Step
+from backends.analysis.health.problems import Grade, Problem, ProblemKind, Suggestion
 from backends.analysis.moves.forecast import (
     LONGEST_DOWNTIME_MS,
     ForecastKind,
@@ -64,13 +64,13 @@ def _judge(cluster: Cluster, vm: VM, migration: Migration) -> tuple[Grade, str] 
     return None
 
 
-def _advise(cluster: Cluster, vm: VM, migration: Migration) -> Iterator[Step]:
+def _advise(cluster: Cluster, vm: VM, migration: Migration) -> Iterator[Suggestion]:
     if (barred := unprotected(cluster, vm)) is None:
         abort = shlex.join(("vmferry", "abort", vm.id))
-        yield Step("abort the migration without restarting the guest", abort, "a")
+        yield Suggestion("abort the migration without restarting the guest", abort, "a")
         return
     pause_ms = needed_downtime_ms(migration) or LONGEST_DOWNTIME_MS
     allow = guest_commands.set_downtime(vm.domain or vm.id, migration.source, pause_ms)
-    yield Step(f"do not abort the migration, because {barred.option}")
+    yield Suggestion(f"do not abort the migration, because {barred.option}")
     text = f"on {migration.source}, let it finish with up to {pause_ms / 1000:g} s of downtime"
-    yield Step(text, str(allow), "D")
+    yield Suggestion(text, str(allow), "D")

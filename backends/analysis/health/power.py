@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from backends.analysis.health.holdups import Holdup, find_pending, find_standstill, judge_silent
-from backends.analysis.health.problems import Grade, Problem, ProblemKind, Step
+from backends.analysis.health.problems import Grade, Problem, ProblemKind, Suggestion
 from backends.analysis.power.state import list_marked_services, list_marked_vms
 from backends.analysis.power.text import describe_power
 from backends.model.cluster import Cluster
@@ -12,7 +12,7 @@ from backends.model.shutdown import START_CLUSTER
 from backends.model.text import some_of
 
 START_KEY, RETRY_KEY = "U", "Z"
-_START = Step("start the cluster", START_CLUSTER, START_KEY)
+_START = Suggestion("start the cluster", START_CLUSTER, START_KEY)
 _EXPECTED_AT_REST = frozenset(
     {
         ProblemKind.SILENCE,
@@ -75,7 +75,7 @@ def _find_awaited(cluster: Cluster, power: Power) -> Holdup | None:
     return None
 
 
-def _list_steps(cluster: Cluster, power: Power) -> tuple[Step, ...]:
+def _list_steps(cluster: Cluster, power: Power) -> tuple[Suggestion, ...]:
     if power.state is PowerState.OFF:
         return (_START,)
     if power.state is not PowerState.INCOMPLETE:
@@ -83,12 +83,14 @@ def _list_steps(cluster: Cluster, power: Power) -> tuple[Step, ...]:
     if power.is_start:
         started = [vm.id for vm in list_marked_vms(cluster) if not vm.is_disabled]
         also = f", which also restores the settings of {some_of(started)}" if started else ""
-        return (Step(f"repeat the start{also}", START_CLUSTER, START_KEY),)
+        return (Suggestion(f"repeat the start{also}", START_CLUSTER, START_KEY),)
     until = cluster.shutdown.stamp.until
     option = f" --until {until}" if until in ("pacemaker", "nodes") else ""
     return (
-        Step("fix that, then repeat the shutdown", f"vmferry shutdown-cluster{option}", RETRY_KEY),
-        Step("or start the cluster again", START_CLUSTER, START_KEY),
+        Suggestion(
+            "fix that, then repeat the shutdown", f"vmferry shutdown-cluster{option}", RETRY_KEY
+        ),
+        Suggestion("or start the cluster again", START_CLUSTER, START_KEY),
     )
 
 
@@ -101,5 +103,5 @@ def _judge_leftover_marks(cluster: Cluster) -> Problem:
         Grade.ERROR if cluster.stale_pacemaker() else Grade.WARNING,
         ProblemKind.SHUT_DOWN,
         f"`{START_CLUSTER}` has yet to restore the settings of {some_of(names)}",
-        steps=(Step("finish the start", START_CLUSTER, START_KEY),),
+        steps=(Suggestion("finish the start", START_CLUSTER, START_KEY),),
     )

@@ -81,7 +81,7 @@ _STUCK = (ProblemKind.NO_QUORUM, ProblemKind.FENCING_FAILED)
 _STANDSTILL = (*_STUCK, ProblemKind.UNCLEAN)
 
 
-class Step(Struct, frozen=True):
+class Suggestion(Struct, frozen=True):
     """Something that helps. `command`: for a shell. `key`: on the board."""
 
     text: str
@@ -102,7 +102,7 @@ class Problem(Struct, frozen=True):
     own text."""
     meaning: str = ""
     """What follows from it."""
-    steps: tuple[Step, ...] = ()
+    steps: tuple[Suggestion, ...] = ()
     reason: str = ""
     """Why a VM is down. `text` ends with it."""
     since: float | None = None

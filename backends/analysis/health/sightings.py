@@ -9,7 +9,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Sequence
 
-from backends.analysis.health.problems import Step
+from backends.analysis.health.problems import Suggestion
 from backends.analysis.op_history import failed_migration
 from backends.model.cluster import LOST, VM, Cluster, NodeState, VMState
 from backends.model.text import all_of
@@ -58,15 +58,17 @@ def describe_sighting(vm: VM) -> str:
     return f"{vm.id} is running on {vm.found_on[0]}, but Pacemaker reports it {recorded}"
 
 
-def step_for_sighting(cluster: Cluster, vm: VM) -> Step:
+def step_for_sighting(cluster: Cluster, vm: VM) -> Suggestion:
     refresh = shlex.join(("vmferry", "refresh", vm.id))
     if len(vm.found_on) > 1:
-        return Step(f"{_advise_on_second_instance(vm)}, then let Pacemaker probe again", refresh)
+        return Suggestion(
+            f"{_advise_on_second_instance(vm)}, then let Pacemaker probe again", refresh
+        )
     if _has_arrived(vm) and vm.state is VMState.BLOCKED:
-        return Step("recover it there", f"vmferry abort {vm.id}", "a")
+        return Suggestion("recover it there", f"vmferry abort {vm.id}", "a")
     if (node := cluster.node(vm.found_on[0])) and node.state in LOST:
-        return Step(f"start Pacemaker on {node.name} first")
-    return Step("let Pacemaker find it", refresh)
+        return Suggestion(f"start Pacemaker on {node.name} first")
+    return Suggestion("let Pacemaker find it", refresh)
 
 
 def _advise_on_second_instance(vm: VM) -> str:

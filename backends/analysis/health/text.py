@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from math import inf
 
-from backends.analysis.health.problems import Health, Problem, ProblemKind, Step
+from backends.analysis.health.problems import Health, Problem, ProblemKind, Suggestion
 from backends.model.cluster import Cluster
 from backends.model.text import moment_text
 
@@ -53,7 +53,7 @@ def casualties_text(down: Sequence[Problem], now: float) -> str:
     )
 
 
-def step_text(step: Step) -> str:
+def step_text(step: Suggestion) -> str:
     """For a shell."""
     return f"{step.text}: `{step.command}`" if step.command else step.text
 

@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from backends.analysis.constraints import has_expired, is_move_constraint
 from backends.history.inputs.transition import TransitionInput
-from backends.history.timeline.patch import Change, Part, Step, section
+from backends.history.timeline.patch import Change, Part, PathPart, section
 from backends.model.cluster import Constraint, ConstraintKind
 from backends.model.commands.constraint_commands import turn_id
 from backends.model.replace import replace
@@ -122,8 +122,8 @@ class _Configurations(Struct, frozen=True):
             if each.get("name") == name
         )
         own = next(pair.iterancestors("cluster_property_set"))
-        within = Step("cluster_property_set", "id", own.get("id", ""))
-        return section("crm_config", within, Step("nvpair", "name", name))
+        within = PathPart("cluster_property_set", "id", own.get("id", ""))
+        return section("crm_config", within, PathPart("nvpair", "name", name))
 
     def _other_sections(self) -> Iterator[Change]:
         for name, what in (
@@ -148,7 +148,7 @@ class _Configurations(Struct, frozen=True):
         """Capacities, and nodes that were added or removed. States and attributes are compared
         elsewhere."""
         for name, old, new in _pairs(self.old.find("nodes"), self.new.find("nodes"), "uname"):
-            part = section("nodes", Step("node", "uname", name))
+            part = section("nodes", PathPart("node", "uname", name))
             if old is None or new is None:
                 verb = "added" if old is None else "removed"
                 yield self.change(f"the node {name} was {verb}", part, node=name)
@@ -221,7 +221,7 @@ class _Configurations(Struct, frozen=True):
         was = {vm.id: vm for vm in self.before.cib.vms}
         now = {vm.id: vm for vm in self.after.cib.vms}
         for top, old, new in _pairs(self.old.find("resources"), self.new.find("resources"), "id"):
-            part = section("resources", Step("*", "id", top))
+            part = section("resources", PathPart("*", "id", top))
             inside = _ids(old) | _ids(new)
             if not inside & (was.keys() | now.keys()) and (old is None or new is None):
                 verb = "added" if old is None else "removed"
@@ -336,7 +336,7 @@ def is_kept_from_migrating(recorded: TransitionInput, vm: str) -> bool:
 
 
 def _constraint(name: str) -> Part:
-    return section("constraints", Step("*", "id", name))
+    return section("constraints", PathPart("*", "id", name))
 
 
 def _ids(top: etree._Element | None) -> set[str]:

@@ -12,7 +12,7 @@ from backends.history.timeline.patch import (
     QUORUM,
     Change,
     Part,
-    Step,
+    PathPart,
     attributes_of,
     history_of,
     section,
@@ -75,7 +75,7 @@ def _changes(before: TransitionInput, after: TransitionInput) -> Iterator[Change
         old = before.nodes.get(name)
         of_node = _of_node(name, old, state, before, after)
         if of_node is not None:
-            own = section("nodes", Step("node", "uname", name))
+            own = section("nodes", PathPart("node", "uname", name))
             yield Change(of_node, (own, state_of(name), *_connection_of(name, after)))
 
 
@@ -142,7 +142,7 @@ def _attributes(
                 text = f"the attribute {name} of {node} is now {now} (was {was})"
                 set_by = author if by_hand else None
                 entry = Entry(after.at, "attribute", Severity.NEUTRAL, text, node=node, who=set_by)
-                own = section("nodes", Step("node", "uname", node))
+                own = section("nodes", PathPart("node", "uname", node))
                 yield Change(entry, (own, attributes_of(node)), quiet=not by_hand)
 
 
@@ -152,7 +152,7 @@ def _tickets(before: TransitionInput, after: TransitionInput) -> Iterator[Change
         if before.tickets.get(ticket, "revoked") != new:
             severity = Severity.GOOD if new == "granted" else Severity.WARNING
             text = f"the ticket {ticket} was {'put ' * (new == 'in standby')}{new}"
-            part = (Step("status"), Step("tickets"))
+            part = (PathPart("status"), PathPart("tickets"))
             yield Change(Entry(after.at, "ticket", severity, text), (part,))
 
 

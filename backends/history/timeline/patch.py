@@ -13,7 +13,7 @@ from backends.model.timeline import Entry
 from backends.pacemaker.xml import parse
 
 
-class Step(NamedTuple):
+class PathPart(NamedTuple):
     """One step into a CIB: the child with this tag, whose attribute `key` has this value."""
 
     tag: str
@@ -28,7 +28,7 @@ class Step(NamedTuple):
         return not self.key or element.get(self.key) == self.value
 
 
-Part = tuple[Step, ...]
+Part = tuple[PathPart, ...]
 """The way from the root of a CIB to one of its elements."""
 
 QUORUM = "have-quorum"
@@ -50,21 +50,21 @@ class Change(Struct, frozen=True):
     quiet: bool = False
 
 
-def section(name: str, *steps: Step) -> Part:
-    return (Step("configuration"), Step(name), *steps)
+def section(name: str, *steps: PathPart) -> Part:
+    return (PathPart("configuration"), PathPart(name), *steps)
 
 
-def state_of(node: str, *steps: Step) -> Part:
-    return (Step("status"), Step("node_state", "uname", node), *steps)
+def state_of(node: str, *steps: PathPart) -> Part:
+    return (PathPart("status"), PathPart("node_state", "uname", node), *steps)
 
 
 def history_of(node: str, resource: str) -> Part:
-    way = (Step("lrm"), Step("lrm_resources"), Step("lrm_resource", "id", resource))
+    way = (PathPart("lrm"), PathPart("lrm_resources"), PathPart("lrm_resource", "id", resource))
     return state_of(node, *way)
 
 
 def attributes_of(node: str) -> Part:
-    return state_of(node, Step("transient_attributes"))
+    return state_of(node, PathPart("transient_attributes"))
 
 
 def with_changes(earlier: bytes, later: bytes, changes: Iterable[Change], at: float) -> bytes:

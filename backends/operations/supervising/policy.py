@@ -22,7 +22,7 @@ from backends.operations.outcome import AbortCause, Claim
 from backends.operations.supervising.rescue.recovery import blocking_migration
 
 
-class State(Enum):
+class WatchState(Enum):
     """Where a supervised VM is in the diagram."""
 
     AT_REST = auto()
@@ -44,7 +44,7 @@ class State(Enum):
     def has_guard(self) -> bool:
         """Whether this operation has put the migrating VM into maintenance mode, or has begun
         to."""
-        return self in (State.GUARDING, State.GUARDED)
+        return self in (WatchState.GUARDING, WatchState.GUARDED)
 
 
 class Step(Enum):
@@ -103,7 +103,7 @@ class Situation(Struct, frozen=True, kw_only=True):
 
     cluster: Cluster
     vm: VM
-    state: State
+    state: WatchState
     safeguard: Safeguard | None = None
     """`None` for a migration that somebody else has begun, or whose guest may be restarted."""
     claim: Claim | None = None
@@ -186,11 +186,13 @@ def _list_migration_steps(now: Situation, migration: Migration) -> Iterator[Step
 def _list_final_steps(now: Situation) -> Iterator[Step]:
     """Yield the steps that follow the failure or the success of a migration."""
     match now.state:
-        case State.ARRIVED:
+        case WatchState.ARRIVED:
             yield Step.CHECK_ARRIVAL
-        case State.BLOCKED:
+        case WatchState.BLOCKED:
             yield from _list_recovery_steps(now)
-        case State.MIGRATING | State.GUARDING | State.GUARDED if blocking_migration(now.vm):
+        case WatchState.MIGRATING | WatchState.GUARDING | WatchState.GUARDED if blocking_migration(
+            now.vm
+        ):
             # The history can show a failed migration beside one that has not ended.
             yield from _list_recovery_steps(now)
     if now.claim and now.claim.judge(now.cluster, now.vm, now.quiet_s) is not MoveOutcome.UNDERWAY:
@@ -254,9 +256,9 @@ def _needs_other_pause(now: Situation, copy: Copy, migration: Migration) -> bool
 def _choose_abort(now: Situation, cause: AbortCause) -> Step | None:
     """Choose whether to abort the migration directly or to set maintenance mode first, so that no
     guest stops. Return `None` while maintenance mode is still being set."""
-    if now.state is State.GUARDING:
+    if now.state is WatchState.GUARDING:
         return None  # Until all holds are set, the failure could stop a guest.
-    if now.state is State.GUARDED or now.vm.maintenance or _fails_harmlessly(now):
+    if now.state is WatchState.GUARDED or now.vm.maintenance or _fails_harmlessly(now):
         return Step.ABORT
     if cause is AbortCause.TARGET_LOST and now.is_protected:
         return Step.ABORT

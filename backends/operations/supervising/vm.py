@@ -41,8 +41,8 @@ from backends.operations.supervising.policy import (
     RESCUES,
     Copy,
     Situation,
-    State,
     Step,
+    WatchState,
     why_abort,
     why_guard,
 )
@@ -86,7 +86,7 @@ class _QuietTime:
 
 
 class SupervisedVM:
-    """One VM under supervision. `observe` and the steps move it from one `State` to the next."""
+    """One VM under supervision. `observe` and the steps move it to its next `WatchState`."""
 
     def __init__(self, run: Run, vm: VM, replicas: ReplicaWatch) -> None:
         self.id = vm.id
@@ -95,7 +95,7 @@ class SupervisedVM:
         """Whether the VM, if it is blocked, must no longer wait for the other copies."""
         self.recoveries = 0
         """How often a recovery was tried that no move has awaited."""
-        self._state = State.AT_REST
+        self._state = WatchState.AT_REST
         self._replicas = replicas
         self._quiet = _QuietTime()
 
@@ -212,20 +212,22 @@ class SupervisedVM:
             running=running,
         )
 
-    def _judge_state(self, vm: VM, migration: Migration | None, running: Collection[Step]) -> State:
+    def _judge_state(
+        self, vm: VM, migration: Migration | None, running: Collection[Step]
+    ) -> WatchState:
         """Derive the VM's supervision state from the cluster, while no memory transfer is
         tracked."""
         if migration is not None:
-            return State.MIGRATING
+            return WatchState.MIGRATING
         if not RESCUES.isdisjoint(running):
-            return State.PROBING
+            return WatchState.PROBING
         if blocking_migration(vm):
-            return State.BLOCKED
+            return WatchState.BLOCKED
         if self._judge_arrival(vm) is not None:
-            return State.ARRIVED
-        return State.AT_REST
+            return WatchState.ARRIVED
+        return WatchState.AT_REST
 
-    def _enter_state(self, state: State) -> None:
+    def _enter_state(self, state: WatchState) -> None:
         """Set the VM's supervision state, unless its memory transfer has ended meanwhile."""
         if self._copy is not None:
             self._state = state
@@ -303,7 +305,7 @@ class SupervisedVM:
         """Note that the migrating VM is entering maintenance mode, and return the coroutine that
         keeps it there until the migration has ended."""
         if not self._state.has_guard:
-            self._enter_state(State.GUARDING)
+            self._enter_state(WatchState.GUARDING)
         beside = (each.id for each in self.run.cluster.vms if each != vm and failed_migration(each))
         self._outcome = replace(self._outcome, failed_beside=tuple(beside))
         return self._guard(vm, claim, hazard)
@@ -314,7 +316,7 @@ class SupervisedVM:
         is_move = claim is not None and claim.is_move
         run = self.claiming_run if claim else self.run
         try:
-            await guard_copy(run, vm, claim, on_held=lambda: self._enter_state(State.GUARDED))
+            await guard_copy(run, vm, claim, on_held=lambda: self._enter_state(WatchState.GUARDED))
         except VmferryError as error:
             self._record_failure(error, is_claimed=is_move)
         if is_move:
@@ -335,7 +337,7 @@ class SupervisedVM:
         self._last_abort = Abort(migration.target, cause, self._word_abort(migration, copy, cause))
         if step is Step.ABORT:
             return self._abort(now.vm, migration.source)
-        self._enter_state(State.GUARDING)
+        self._enter_state(WatchState.GUARDING)
         protection = now.safeguard if now.is_protected else None
         return self._guard_and_abort(now.vm, migration.source, protection)
 
@@ -355,7 +357,7 @@ class SupervisedVM:
             if isinstance(error, Refused) and self._copy is not None:
                 self._note_refused_abort(error)
             is_held = require_vm(self.run.cluster, vm.id).maintenance
-            self._enter_state(State.GUARDED if is_held else State.MIGRATING)
+            self._enter_state(WatchState.GUARDED if is_held else WatchState.MIGRATING)
             self._update_copy(is_being_aborted=False)
             raise
 

@@ -12,7 +12,7 @@ from backends.backend import Backend, CommandResult
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.op_history import record_result
 from backends.journal.store import Journal
-from backends.model.change import Change, ChangeKind, Outcome
+from backends.model.change import Change, ChangeKind, ExpectedState
 from backends.model.cluster import NodeState, VMState
 from backends.model.errors import NotPermitted, Refused
 from backends.model.plan import ActionKind, Command
@@ -249,7 +249,7 @@ async def test_a_restart_that_may_not_go_on_names_the_command_that_is_left(
 async def test_a_refresh_replaces_the_whole_history_without_a_restart(journal: Journal) -> None:
     async with calm() as backend:
         before, history = boots(backend), calls(found(backend, "web1"))
-        assert not is_reached(backend.cluster, Outcome.PROBED, "web1", "alpha", history)
+        assert not is_reached(backend.cluster, ExpectedState.PROBED, "web1", "alpha", history)
         await make(backend, ChangeKind.REFRESH, "web1", journal)
         assert set(history).isdisjoint(calls(found(backend, "web1")))
         assert not found(backend, "web1").maintenance
@@ -295,7 +295,7 @@ async def test_a_lost_node_does_not_prevent_the_cleanup_on_the_others() -> None:
         cluster = backend.cluster
     nodes = (replace(n, state=NodeState.OFFLINE) if n.name == "bravo" else n for n in cluster.nodes)
     change = plan_change(replace(cluster, nodes=tuple(nodes)), ChangeKind.CLEANUP, "web1")
-    assert [step.node for step in change.steps if step.until == Outcome.PROBED] == ["alpha"]
+    assert [step.node for step in change.steps if step.until == ExpectedState.PROBED] == ["alpha"]
 
 
 async def test_a_stop_that_hangs_is_cut_short_by_a_power_off(journal: Journal) -> None:

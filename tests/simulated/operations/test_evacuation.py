@@ -19,7 +19,7 @@ from backends.model.plan import Command
 from backends.operations.execution import run_proposal
 from backends.operations.planning.proposal import Consent, Context
 from backends.operations.progress import Progress, Stage
-from backends.operations.workflows.evacuation.plan import EvacuationWay, Outcome
+from backends.operations.workflows.evacuation.plan import Departure, EvacuationWay
 from backends.operations.workflows.evacuation.prediction import plan_evacuation
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from backends.operations.workflows.move.queue import MoveQueue
@@ -72,7 +72,7 @@ async def test_plan_lists_targets_and_reboots_and_sends_nothing(
     assert {leaving.vm for leaving in plan.vms} == running_on(backend, "alpha")
     assert plan.interrupted(VM_BY_VM) == plan.interrupted(STANDBY) == ("legacy-erp",)
     (erp,) = [leaving for leaving in plan.vms if leaving.vm == "legacy-erp"]
-    assert erp.by_standby is Outcome.REBOOT and "allow-migrate" in (erp.why or "")
+    assert erp.by_standby is Departure.REBOOT and "allow-migrate" in (erp.why or "")
     assert all(x.target in ("bravo", "charlie") for x in plan.vms if x is not erp)
     needed = sum(backend.cluster.vm(x.vm).memory_bytes for x in plan.vms)
     assert sum(load.added for load in plan.loads(STANDBY)) == needed
@@ -289,7 +289,7 @@ async def test_an_unmanaged_vm_stays_and_is_named_though_all_else_is_done(
     backend.world.execute(resource_commands.set_meta("files", "is-managed", "false").argv)
     await backend.refresh()
     plan = await plan_evacuation(backend, "charlie")
-    assert plan.having(VM_BY_VM, Outcome.STAY) == ("files",)
+    assert plan.having(VM_BY_VM, Departure.STAY) == ("files",)
     error = await failure_of(carry_out(evacuate, backend, "charlie", VM_BY_VM, journal))
     assert "charlie is in standby, but files is still there (unmanaged)" in str(error)
     assert running_on(backend, "charlie") == {"files"}

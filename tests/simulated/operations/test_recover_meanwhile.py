@@ -18,7 +18,7 @@ from backends.model.plan import Command
 from backends.operations.progress import Progress, Stage
 from backends.operations.supervising.rescue.mode import RescueMode
 from backends.operations.supervising.supervisor import start_operation
-from backends.operations.workflows.evacuation.plan import EvacuationWay, Outcome
+from backends.operations.workflows.evacuation.plan import Departure, EvacuationWay
 from backends.operations.workflows.evacuation.prediction import plan_evacuation
 from support.operations.acts import evacuate, next_start, rescue
 from support.operations.scene import HookedWriter, boots, left_behind, place, rebooted
@@ -173,7 +173,7 @@ async def emptied_under_two_dcs(
 ) -> None:
     plan = await plan_evacuation(backend, "bravo")
     before = boots(backend)
-    live = plan.having(EvacuationWay.STANDBY, Outcome.LIVE)
+    live = plan.having(EvacuationWay.STANDBY, Departure.LIVE)
     assert live and any("if the DC" in risk for risk in plan.standby_risks)
     guarded: set[str] = set()
 

@@ -81,9 +81,9 @@ async def test_no_verdict_outlives_a_lost_node(
         monkeypatch.setattr(run, "ask_scheduler", slow)
         backend.world.kill("charlie")
         await backend.refresh()
-        assert operator.controller.audits.audit is None
+        assert operator.controller.audits.choose_shown() is None
         await operator.until(asked.is_set, "asked again")
-        assert operator.controller.audits.audit is None
+        assert operator.controller.audits.choose_shown() is None
         await operator.until_sees("checking failover")
         assert not operator.sees("N+1 OK")
         answer.set()
@@ -166,15 +166,17 @@ async def test_verdicts_hold_still_during_our_own_moves_unless_a_node_is_lost(
     async with at_the_app(backend, journal, size=(160, 40)) as operator:
         session = operator.controller
         monitor, audits = session.health_monitor, session.audits
-        await operator.until(lambda: audits.audit and monitor.assessment.mobilities, "verdicts")
-        audit, mobilities = audits.audit, monitor.assessment.mobilities
+        await operator.until(
+            lambda: audits.choose_shown() and monitor.assessment.mobilities, "verdicts"
+        )
+        audit, mobilities = audits.choose_shown(), monitor.assessment.mobilities
         session.queue.enqueue(await propose_move(session.runner.context, ["web1"], "bravo"))
 
         def has_ended() -> bool:
             if not session.runner.under_way:
                 return True
             monitor.ask(at_once=True)  # as after each report of the doctor
-            assert operator.sees("✔ N+1 OK") and audits.audit is audit
+            assert operator.sees("✔ N+1 OK") and audits.choose_shown() is audit
             assert monitor.assessment.mobilities is mobilities
             return False
 
@@ -183,13 +185,13 @@ async def test_verdicts_hold_still_during_our_own_moves_unless_a_node_is_lost(
         if loses_node:
             backend.world.kill("charlie")
             await backend.refresh()
-            assert audits.audit is None
+            assert audits.choose_shown() is None
             await operator.until(lambda: not monitor.assessment.mobilities, "dropped", step_s=0)
-            await operator.until(lambda: audits.audit, "a new audit", step_s=0)
-            assert session.queue.is_moving() and not audits.audit.is_survived
+            await operator.until(lambda: audits.choose_shown(), "a new audit", step_s=0)
+            assert session.queue.is_moving() and not audits.choose_shown().is_survived
         else:
             await operator.until(has_ended, "the end")
-            await operator.until(lambda: audits.audit not in (None, audit), "a new audit")
+            await operator.until(lambda: audits.choose_shown() not in (None, audit), "a new audit")
             await operator.until(lambda: monitor.assessment.mobilities is not mobilities, "asked")
 
 

@@ -98,7 +98,7 @@ async def test_a_large_cluster_is_asked_for_its_verdicts_a_few_nodes_at_a_time(
         await operator.until(
             lambda: (
                 bool(operator.controller.health_monitor.assessment.mobilities)
-                and operator.controller.audits.audit is not None
+                and operator.controller.audits.choose_shown() is not None
             ),
             "everybody has looked",
         )

@@ -143,12 +143,12 @@ def test_the_board_steps_back_and_confirms_nothing(files):
     with Terminal([*ALONE, str(files / "report.tar.gz")], {"HOME": str(files)}) as terminal:
         terminal.until_sees("Report from 2026-11-2")
         terminal.until_sees("vm1 was told to run on bravo")
-        steps = (("m", "LIVE"), ("charlie", "→ charlie"), ("\r", "This is a report"))
+        steps = (("m", "LIVE"), ("charlie", "→ charlie"), ("\r", "a report cannot be changed"))
         for keys, shown in steps:
             terminal.type(keys)
             terminal.until_sees(shown)
         terminal.type("\x1b")
-        terminal.until(lambda text: "This is a report" not in text, "the plan to close")
+        terminal.until(lambda text: "a report cannot be changed" not in text, "the plan to close")
         terminal.type("[")
         terminal.until_sees("THE PAST")
     assert not (files / ".local").exists()

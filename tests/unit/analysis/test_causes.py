@@ -7,7 +7,7 @@ from backends.analysis.health.causes import tell_cause, why_down
 from backends.analysis.health.lifting import advise_on_move_constraint
 from backends.analysis.moves.outcome import why_closed
 from backends.analysis.placement import of_vm
-from backends.model.change import Change, ChangeKind, Outcome, Step
+from backends.model.change import Change, ChangeKind, ChangeStep, ExpectedState
 from backends.model.cluster import (
     VM,
     Cluster,
@@ -47,7 +47,7 @@ def test_the_advice_starts_what_was_shut_down_and_keeps_the_ban(needed, disabled
 
 
 def test_a_refused_start_names_the_vm_that_has_to_start_first():
-    step = Step(resource_commands.delete_meta("web", "target-role"), Outcome.RUNNING)
+    step = ChangeStep(resource_commands.delete_meta("web", "target-role"), ExpectedState.RUNNING)
     change = Change(ChangeKind.START, vm="web", node="", steps=(step,))
     assert "`vmferry start db`" in why_no_effect(cluster_with_web_that_needs("db"), change, ())
 

@@ -10,8 +10,8 @@ from backends.model.cluster import VM, Cluster, Node, NodeKind, NodeState, Opera
 from backends.model.plan import Action, ActionKind, Prediction, VerdictKind
 from backends.model.replace import replace
 from backends.operations.workflows.evacuation.plan import (
+    Departure,
     EvacuationWay,
-    Outcome,
     make_evacuation_plan,
 )
 from support.core.clusters import NODES, make_cluster, vm
@@ -75,7 +75,7 @@ def test_whom_only_the_end_of_a_move_would_lead_astray_stays_where_it_is() -> No
 def test_standby_move_to_guest_node_counts_as_reboot() -> None:
     plan = make_evacuation_plan(PICTURE, "alpha", [ASTRAY], {"web1": "bravo"})
     leaving = next(each for each in plan.vms if each.vm == "web2")
-    assert (leaving.by_standby, leaving.standby_target) == (Outcome.REBOOT, None)
+    assert (leaving.by_standby, leaving.standby_target) == (Departure.REBOOT, None)
     assert "inside is a guest node" in (leaving.why or "")
     assert plan.interrupted(EvacuationWay.STANDBY) == ("web2",)
     assert by_standby(PICTURE, "alpha", [ASTRAY])["web2"].kind is VerdictKind.REBOOT

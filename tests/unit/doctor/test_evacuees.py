@@ -11,10 +11,10 @@ from backends.model.impact import MIGRATION_FAILS
 from backends.model.replace import replace
 from backends.operations.workflows.evacuation.expected_failures import adjust_evacuation
 from backends.operations.workflows.evacuation.plan import (
+    Departure,
     EvacuatedVM,
     EvacuationPlan,
     EvacuationWay,
-    Outcome,
 )
 from backends.operations.workflows.evacuation.prediction import plan_evacuation
 from support.doctor.cases import vm
@@ -41,12 +41,12 @@ def advised(leaving: EvacuatedVM, on_fail: str | None = None, age_s: float = 0.0
 
 @pytest.mark.parametrize(
     ("on_fail", "fate", "goes_to", "interrupted"),
-    [(None, Outcome.REBOOT, "bravo", ("web1",)), ("block", Outcome.STAY, None, ())],
+    [(None, Departure.REBOOT, "bravo", ("web1",)), ("block", Departure.STAY, None, ())],
 )
 def test_who_would_fail_is_restarted_or_stays_blocked(
-    on_fail: str | None, fate: Outcome, goes_to: str | None, interrupted: tuple[str, ...]
+    on_fail: str | None, fate: Departure, goes_to: str | None, interrupted: tuple[str, ...]
 ) -> None:
-    plan = advised(EvacuatedVM("web1", Outcome.LIVE, "bravo", "bravo"), on_fail)
+    plan = advised(EvacuatedVM("web1", Departure.LIVE, "bravo", "bravo"), on_fail)
     (leaving,) = plan.vms
     for way in EvacuationWay:
         assert (leaving.fate(way), leaving.goes_to(way)) == (fate, goes_to)
@@ -57,22 +57,22 @@ def test_who_would_fail_is_restarted_or_stays_blocked(
 
 
 def test_who_is_moved_elsewhere_goes_live_whatever_a_standby_would_do() -> None:
-    plan = advised(EvacuatedVM("web1", Outcome.LIVE, "bravo", "charlie"))
+    plan = advised(EvacuatedVM("web1", Departure.LIVE, "bravo", "charlie"))
     assert plan.interrupted(STANDBY) == ("web1",)
-    assert plan.having(VM_BY_VM, Outcome.LIVE) == ("web1",)
+    assert plan.having(VM_BY_VM, Departure.LIVE) == ("web1",)
 
 
 def test_who_goes_a_good_way_or_is_restarted_anyway_is_left_as_he_is() -> None:
     for leaving in (
-        EvacuatedVM("web1", Outcome.LIVE, "charlie"),
-        EvacuatedVM("web1", Outcome.REBOOT, "bravo"),
+        EvacuatedVM("web1", Departure.LIVE, "charlie"),
+        EvacuatedVM("web1", Departure.REBOOT, "bravo"),
     ):
         assert advised(leaving, age_s=900).vms == (leaving,)
         assert advised(leaving, age_s=900).warnings == ()
 
 
 def test_an_old_word_is_told_with_its_age() -> None:
-    plan = advised(EvacuatedVM("web1", Outcome.LIVE, "bravo"), age_s=900)
+    plan = advised(EvacuatedVM("web1", Departure.LIVE, "bravo"), age_s=900)
     assert plan.warnings == ("the doctor examined the cluster 15 minutes ago",)
 
 
@@ -85,9 +85,9 @@ async def test_a_node_is_emptied_past_a_target_that_cannot_be_reached() -> None:
     now = {leaving.vm: leaving for leaving in plan.vms}
     assert "bravo" not in {leaving.target for leaving in plan.vms}
     elsewhere = {vm for vm in to_bravo if now[vm].target == "charlie"}
-    assert elsewhere and elsewhere <= {*plan.having(VM_BY_VM, Outcome.LIVE)}
+    assert elsewhere and elsewhere <= {*plan.having(VM_BY_VM, Departure.LIVE)}
     for vm_id in to_bravo - elsewhere:
         fate = now[vm_id].fate(VM_BY_VM)
-        assert (fate is Outcome.REBOOT) is (vm_id in plan.interrupted(VM_BY_VM))
+        assert (fate is Departure.REBOOT) is (vm_id in plan.interrupted(VM_BY_VM))
         assert "would fail (ssh on alpha" in (now[vm_id].why or "")
     assert set(plan.interrupted(VM_BY_VM)) - set(alone.interrupted(VM_BY_VM)) <= to_bravo

@@ -14,8 +14,8 @@ from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
 from backends.operations.workflows.evacuation.expected_failures import adjust_evacuation
 from backends.operations.workflows.evacuation.plan import (
+    Departure,
     EvacuationWay,
-    Outcome,
     make_evacuation_plan,
 )
 from backends.operations.workflows.evacuation.prediction import plan_evacuation
@@ -73,7 +73,7 @@ def test_an_evacuation_promises_pages_only_once():
     plan = make_evacuation_plan(context.cluster, "alpha", standby, {"db1": "bravo"})
     plan = adjust_evacuation(context.cluster, plan, judge(context, [memory.CHECK]), 0)
     for way in EvacuationWay:
-        assert [each.fate(way) for each in plan.vms] == [Outcome.LIVE, Outcome.STOP]
+        assert [each.fate(way) for each in plan.vms] == [Departure.LIVE, Departure.STOP]
         assert plan.loads(way) == (Memory("bravo", None, None, 8 * GiB, huge_pages=True),)
     assert "huge pages needed on NUMA node 0" in plan.vms[1].why
 

@@ -7,7 +7,7 @@ import pytest
 from backends.journal.format import Note, encode, read
 from backends.journal.intents import ChangeIntent
 from backends.journal.old_commands import parse_line
-from backends.model.change import Step
+from backends.model.change import ChangeStep
 from backends.model.cluster import Constraint, ConstraintKind
 from backends.model.commands import (
     cib_commands,
@@ -68,7 +68,7 @@ COMMANDS = (
 
 @pytest.mark.parametrize("command", COMMANDS, ids=lambda each: each.purpose)
 def test_old_intents_and_notes_get_the_meaning_of_their_commands(command):
-    step = Step(replace(command, meaning=Meaning()), "running")
+    step = ChangeStep(replace(command, meaning=Meaning()), "running")
     lines = (
         encode(ChangeIntent(kind="start", vm="web1", steps=(step,))).replace(b',"meaning":{}', b""),
         encode(Note(1.0, "changing", "", str(command), command.node, (str(command),))),

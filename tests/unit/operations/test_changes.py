@@ -2,7 +2,7 @@
 
 import pytest
 
-from backends.model.change import Change, ChangeKind, Outcome
+from backends.model.change import Change, ChangeKind, ExpectedState
 from backends.model.cluster import Failure, Operation, VMState
 from backends.model.commands import history_commands
 from backends.model.replace import replace
@@ -78,7 +78,7 @@ def test_cleanup_on_the_target_also_clears_the_departure_from_the_source():
         HEALTHY, node="bravo", nodes=("bravo",), history=(replace(FAILED_COPY, rc=0),)
     )
     change = plan_change(failed(arrived, node="bravo"), ChangeKind.CLEANUP, "web1")
-    assert [step.node for step in change.steps if step.until == Outcome.PROBED] == [
+    assert [step.node for step in change.steps if step.until == ExpectedState.PROBED] == [
         "alpha",
         "bravo",
     ]
@@ -96,20 +96,20 @@ def test_history_of_a_vm_is_not_cleared_along_with_its_group():
 @pytest.mark.parametrize(
     ("outcome", "proof", "doubt"),
     [
-        (Outcome.RUNNING, {}, {"nodes": ("alpha", "bravo")}),
-        (Outcome.RUNNING, {}, {"target_role": "Stopped"}),
-        (Outcome.RUNNING, {}, PENDING),
-        (Outcome.STOPPED, DISABLED, {"nodes": ("alpha",)}),
-        (Outcome.STOPPED, DISABLED, {"target_role": None}),
-        (Outcome.STOPPED, DISABLED, PENDING),
-        (Outcome.STOPPING, {"history": (replace(PROBE, task="stop", status=-1),)}, PENDING),
+        (ExpectedState.RUNNING, {}, {"nodes": ("alpha", "bravo")}),
+        (ExpectedState.RUNNING, {}, {"target_role": "Stopped"}),
+        (ExpectedState.RUNNING, {}, PENDING),
+        (ExpectedState.STOPPED, DISABLED, {"nodes": ("alpha",)}),
+        (ExpectedState.STOPPED, DISABLED, {"target_role": None}),
+        (ExpectedState.STOPPED, DISABLED, PENDING),
+        (ExpectedState.STOPPING, {"history": (replace(PROBE, task="stop", status=-1),)}, PENDING),
         (
-            Outcome.STOPPING,
+            ExpectedState.STOPPING,
             {"history": (replace(PROBE, task="stop", status=-1),)},
             {"history": (replace(PROBE, task="stop"),)},
         ),
-        (Outcome.PROBED, {"history": (PROBE,)}, PENDING),
-        (Outcome.UNMANAGED, {"own_managed": "false"}, {"own_managed": "true"}),
+        (ExpectedState.PROBED, {"history": (PROBE,)}, PENDING),
+        (ExpectedState.UNMANAGED, {"own_managed": "false"}, {"own_managed": "true"}),
     ],
 )
 def test_one_contrary_fact_keeps_a_step_from_being_proven(outcome, proof, doubt):
@@ -119,8 +119,10 @@ def test_one_contrary_fact_keeps_a_step_from_being_proven(outcome, proof, doubt)
 
 
 def test_probe_is_not_proven_while_it_runs_or_the_failure_remains():
-    assert not is_reached(failed(PROBED), Outcome.PROBED, "web1", "alpha")
-    assert not is_reached(replace(HEALTHY, busy_resources=("fs",)), Outcome.PROBED, "fs", "alpha")
+    assert not is_reached(failed(PROBED), ExpectedState.PROBED, "web1", "alpha")
+    assert not is_reached(
+        replace(HEALTHY, busy_resources=("fs",)), ExpectedState.PROBED, "fs", "alpha"
+    )
 
 
 DOWN = with_vm(HEALTHY, **STOPPED)

@@ -11,7 +11,7 @@ from backends.model.vm_settings import VMSettings
 from backends.operations.workflows.power.deadline import policy, protection
 from backends.operations.workflows.power.deadline.clock import Clock
 from backends.operations.workflows.power.deadline.domain_states import Sight
-from backends.operations.workflows.power.deadline.outcome import Outcome
+from backends.operations.workflows.power.deadline.outcome import ShutdownResult
 from backends.operations.workflows.power.deadline.timetable import Timetable, make_timetable
 from support.operations.states import (
     HEALTHY,
@@ -197,7 +197,7 @@ def test_only_a_node_that_says_so_is_empty():
     "facts", [{"still_running": ["web1"]}, {"doubtful_nodes": ["alpha"]}, {"has_finished": False}]
 )
 def test_shutdown_that_may_have_left_something_running_is_no_success(facts):
-    assert not Outcome(**{"has_finished": True, **facts}).is_success
+    assert not ShutdownResult(**{"has_finished": True, **facts}).is_success
 
 
 FENCES = with_vm(ENABLED, stop_on_fail="fence")

@@ -20,8 +20,8 @@ from backends.model.replace import replace
 from backends.operations.workflows.evacuation.cleanup import has_move_constraint
 from backends.operations.workflows.evacuation.expected_failures import adjust_evacuation
 from backends.operations.workflows.evacuation.plan import (
+    Departure,
     EvacuationWay,
-    Outcome,
     list_vms_on,
     make_evacuation_plan,
 )
@@ -115,14 +115,14 @@ BAD_TARGET = with_node(HEALTHY, "bravo", **NO_LIBVIRT)
 @pytest.mark.parametrize(
     ("cluster", "actions", "fate"),
     [
-        (HEALTHY, [MIGRATE], Outcome.LIVE),
-        (HEALTHY, [RESTART_ELSEWHERE], Outcome.REBOOT),
-        (HEALTHY, [STOP], Outcome.STOP),
-        (HEALTHY, [STOP, MIGRATE], Outcome.STOP),
-        (HEALTHY, [], Outcome.STAY),
-        (HEALTHY, [replace(STOP, kind=ActionKind.RELOAD)], Outcome.STAY),
-        (BAD_TARGET, [MIGRATE], Outcome.REBOOT),
-        (with_vm(BAD_TARGET, **PROTECTED), [MIGRATE], Outcome.STAY),
+        (HEALTHY, [MIGRATE], Departure.LIVE),
+        (HEALTHY, [RESTART_ELSEWHERE], Departure.REBOOT),
+        (HEALTHY, [STOP], Departure.STOP),
+        (HEALTHY, [STOP, MIGRATE], Departure.STOP),
+        (HEALTHY, [], Departure.STAY),
+        (HEALTHY, [replace(STOP, kind=ActionKind.RELOAD)], Departure.STAY),
+        (BAD_TARGET, [MIGRATE], Departure.REBOOT),
+        (with_vm(BAD_TARGET, **PROTECTED), [MIGRATE], Departure.STAY),
     ],
 )
 def test_plan_shows_the_worst_that_a_standby_does_to_a_vm(cluster, actions, fate):
@@ -160,10 +160,10 @@ def test_vm_that_would_lose_data_keeps_the_node_out_of_standby(action, way):
 @pytest.mark.parametrize(
     ("cluster", "faulty", "fallbacks", "fate"),
     [
-        (HEALTHY, ["bravo"], ("charlie",), Outcome.REBOOT),
-        (HEALTHY, ["bravo", "charlie"], ("charlie",), Outcome.STOP),
-        (HEALTHY, ["bravo"], ("alpha",), Outcome.STOP),
-        (with_node(HEALTHY, "charlie", **STANDBY), ["bravo"], ("charlie",), Outcome.STOP),
+        (HEALTHY, ["bravo"], ("charlie",), Departure.REBOOT),
+        (HEALTHY, ["bravo", "charlie"], ("charlie",), Departure.STOP),
+        (HEALTHY, ["bravo"], ("alpha",), Departure.STOP),
+        (with_node(HEALTHY, "charlie", **STANDBY), ["bravo"], ("charlie",), Departure.STOP),
     ],
 )
 def test_restart_that_can_work_on_no_node_is_shown_as_a_stop(cluster, faulty, fallbacks, fate):

@@ -11,7 +11,7 @@ from backends.model.replace import replace
 from backends.operations.checks.hold_release import Evidence, Go, Guard, Release, judge_release
 from backends.operations.checks.safeguards import Safeguard
 from backends.operations.outcome import Setback, conclude, note_setbacks
-from backends.operations.supervising.policy import Copy, Situation, State, Step, next_step
+from backends.operations.supervising.policy import Copy, Situation, Step, WatchState, next_step
 from support.core.clusters import make_cluster, vm
 
 COPY, PROTECTED = Copy("alpha", 300), Safeguard("web1", 500, protect=True)
@@ -30,7 +30,9 @@ def copying(**facts):
     migration = Migration("web1", "alpha", "bravo", Phase.COPYING)
     cluster = replace(make_cluster(web1), migrations=(migration,), startup_probes=True)
     return replace(
-        Situation(cluster=cluster, vm=web1, state=State.MIGRATING, safeguard=PROTECTED, copy=COPY),
+        Situation(
+            cluster=cluster, vm=web1, state=WatchState.MIGRATING, safeguard=PROTECTED, copy=COPY
+        ),
         **facts,
     )
 
@@ -45,15 +47,15 @@ def copying(**facts):
             {"hazard": MoveOutcome.ENDANGERED, "belongs_to_another_operation": True},
             Step.CHECK_REPLICA,
         ),
-        ({"hazard": MoveOutcome.ENDANGERED, "state": State.GUARDING}, Step.CHECK_REPLICA),
+        ({"hazard": MoveOutcome.ENDANGERED, "state": WatchState.GUARDING}, Step.CHECK_REPLICA),
         ({"copy": STALE}, Step.ABORT),
         ({"copy": STALE, "safeguard": None}, Step.GUARD_AND_ABORT),
         (
             {"copy": STALE, "safeguard": replace(PROTECTED, dependents=("db",))},
             Step.GUARD_AND_ABORT,
         ),
-        ({"copy": STALE, "state": State.GUARDING}, None),
-        ({"copy": STALE, "state": State.GUARDED}, Step.ABORT),
+        ({"copy": STALE, "state": WatchState.GUARDING}, None),
+        ({"copy": STALE, "state": WatchState.GUARDED}, Step.ABORT),
         ({"copy": replace(STALE, is_being_aborted=True)}, None),
     ],
 )

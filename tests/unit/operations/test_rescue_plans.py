@@ -10,7 +10,7 @@ from backends.model.commands import resource_commands
 from backends.model.record import TURN, Displaced, Life, Setting
 from backends.model.replace import replace
 from backends.operations.checks.safeguards import Safeguard
-from backends.operations.supervising.policy import Copy, Situation, State, Step, next_step
+from backends.operations.supervising.policy import Copy, Situation, Step, WatchState, next_step
 from backends.operations.supervising.rescue.constraints import (
     list_clearing,
     list_late_clearing,
@@ -101,7 +101,7 @@ def test_copy_to_a_lost_target_is_aborted_bare_only_if_the_guest_survives_that(f
     now = Situation(
         cluster=cluster,
         vm=cluster.vm("web1"),
-        state=State.MIGRATING,
+        state=WatchState.MIGRATING,
         safeguard=safeguard,
         copy=Copy("alpha", 300),
     )

@@ -13,7 +13,7 @@ from backends.model.errors import BadConfiguration, VmferryError
 from backends.model.replace import replace
 from tui.cli.config import known_clusters
 from tui.cli.context import run, takes_hosts
-from tui.cli.formats.plugin import Result, State, format_lines, summarize, worst_first
+from tui.cli.formats.plugin import PluginState, Result, format_lines, summarize, worst_first
 from tui.cli.hooks import hook_errors
 from tui.cli.options import Command
 from tui.cli.output import say
@@ -110,7 +110,7 @@ def report_unknown(reason: str) -> int:
 
 
 def _unknown(name: str | None, reason: str) -> Result:
-    return Result(name or "vmferry", State.UNKNOWN, reason.removeprefix(f"{name}: "))
+    return Result(name or "vmferry", PluginState.UNKNOWN, reason.removeprefix(f"{name}: "))
 
 
 def _print(results: list[Result], *, prefixed: bool = False) -> int:

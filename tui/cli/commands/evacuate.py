@@ -18,9 +18,9 @@ from backends.operations.planning.proposal import Proposal
 from backends.operations.states import require_node, require_vm
 from backends.operations.workflows.evacuation.abandoned import find_left_behind, propose_revert
 from backends.operations.workflows.evacuation.plan import (
+    Departure,
     EvacuationPlan,
     EvacuationWay,
-    Outcome,
     describe_leftovers,
     list_vms_on,
 )
@@ -140,11 +140,11 @@ async def _finish_abandoned(node: str, way: EvacuationWay, cli: Invocation) -> N
 def _advise(whole: Proposal[EvacuationPlan], way: EvacuationWay) -> str:
     """Name the commands or options that would empty the node, and what they cost the guests."""
     plan = whole.plan
-    staying = (e for e in plan.vms if e.fate(way) is Outcome.STAY and not e.overfills)
+    staying = (e for e in plan.vms if e.fate(way) is Departure.STAY and not e.overfills)
     held = [_advise_on_staying(require_vm(plan.cluster, each.vm)) for each in staying]
     sentences = []
     if steps := [*held, *plan.list_advice(way)]:
-        restarted = plan.having(way, Outcome.REBOOT)
+        restarted = plan.having(way, Departure.REBOOT)
         rest = f", which still has to restart {all_of(restarted)}" if restarted else ""
         sentences.append(f"{'; '.join(steps)}; then repeat the evacuation{rest}")
     if held:
@@ -160,9 +160,9 @@ def _advise_on_options(whole: Proposal[EvacuationPlan], way: EvacuationWay) -> s
     """Name the options that complete the evacuation as things are, and all that they accept."""
     plan, stakes = whole.plan, whole.stakes
     options, effects = [], []
-    if restarted := plan.having(way, Outcome.REBOOT):
+    if restarted := plan.having(way, Departure.REBOOT):
         effects.append(f"restarts {all_of(restarted)}")
-    if stopped := plan.having(way, Outcome.STOP):
+    if stopped := plan.having(way, Departure.STOP):
         them = "them" if stopped[1:] else "it"
         effects.append(f"STOPS {all_of(stopped)} until a node can run {them} again")
     if stakes.stopped:

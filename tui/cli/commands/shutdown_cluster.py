@@ -11,7 +11,7 @@ import click
 from backends.model.durations import duration_s
 from backends.model.replace import replace
 from backends.model.shutdown import START_CLUSTER
-from backends.operations.workflows.power.deadline.outcome import Outcome
+from backends.operations.workflows.power.deadline.outcome import ShutdownResult
 from backends.operations.workflows.power.deadline.proposal import propose_in_time
 from backends.operations.workflows.power.shutdown.options import POWER_OFF, Depth, ShutdownOptions
 from backends.operations.workflows.power.shutdown.proposal import propose_shutdown
@@ -128,7 +128,7 @@ def shutdown_cluster(
 
 async def _shut_down_in_time(options: ShutdownOptions, cli: Invocation) -> None:
     """Leave interrupted operations alone: finishing one takes time, and can be refused."""
-    outcome = Outcome()
+    outcome = ShutdownResult()
     proposal = await propose_in_time(cli.context, options, outcome)
     cluster = cluster_subject(cli.backend)
 

@@ -19,7 +19,7 @@ _NAMED_GUESTS = 100
 """Monitoring systems cut off a long line, and its performance data with it."""
 
 
-class State(IntEnum):
+class PluginState(IntEnum):
     """Its value is the exit code."""
 
     OK = 0
@@ -28,12 +28,12 @@ class State(IntEnum):
     UNKNOWN = 3
 
 
-_WORST_FIRST = (State.CRITICAL, State.UNKNOWN, State.WARNING, State.OK)
+_WORST_FIRST = (PluginState.CRITICAL, PluginState.UNKNOWN, PluginState.WARNING, PluginState.OK)
 
 
 class Result(Struct, frozen=True):
     name: str
-    state: State
+    state: PluginState
     summary: str
     metrics: Mapping[str, int] = {}
 
@@ -57,14 +57,16 @@ def summarize(name: str, cluster: Cluster, health: Health, gaps: Sequence[Proble
     }
     if not problems:
         counts = "{nodes_online} of {nodes} nodes online, {vms_running} of {vms} VMs running"
-        return Result(name, State.OK, counts.format_map(metrics), metrics)
+        return Result(name, PluginState.OK, counts.format_map(metrics), metrics)
     named = (p for n, p in enumerate(problems) if n < _NAMED_PROBLEMS or health.casualties(p))
     texts = [_told(health, problem, cluster.taken_at) for problem in named]
     if steps := problems[0].steps:
         texts[0] += "".join(f" → {step_text(step)}" for step in steps)
     if more := len(problems) - len(texts):
         texts.append(f"and {more} more")
-    return Result(name, State.CRITICAL if errors else State.WARNING, "; ".join(texts), metrics)
+    return Result(
+        name, PluginState.CRITICAL if errors else PluginState.WARNING, "; ".join(texts), metrics
+    )
 
 
 def worst_first(results: Sequence[Result]) -> list[Result]:

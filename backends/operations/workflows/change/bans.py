@@ -9,15 +9,18 @@ import math
 from datetime import UTC, datetime
 
 from backends.analysis.constraints import is_in_force, parse_expiry, with_left_bans
-from backends.model.change import Change, ChangeKind, Outcome, Step
+from backends.model.change import Change, ChangeKind, ChangeStep, ExpectedState
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
 from backends.model.commands import constraint_commands, edit_marks
 from backends.model.replace import replace
 from backends.operations.workflows.change.request import Request
 from backends.operations.workflows.change.vms import why_unmanaged
 
-_SET = {ConstraintKind.BAN: Outcome.AWAY, ConstraintKind.PREFER: Outcome.PREFERRED}
-_LIFTED = {ConstraintKind.BAN: Outcome.ALLOWED, ConstraintKind.PREFER: Outcome.NOT_PREFERRED}
+_SET = {ConstraintKind.BAN: ExpectedState.AWAY, ConstraintKind.PREFER: ExpectedState.PREFERRED}
+_LIFTED = {
+    ConstraintKind.BAN: ExpectedState.ALLOWED,
+    ConstraintKind.PREFER: ExpectedState.NOT_PREFERRED,
+}
 _REPEATED_WITHIN_S = 600
 """A command that is repeated this much later still means the same expiry."""
 _UNITS = ((86400, "P{}D"), (3600, "PT{}H"), (60, "PT{}M"), (1, "PT{}S"))
@@ -64,8 +67,8 @@ def _plan_ban(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Ch
             lifetime_s=lifetime_s,
             replaces=(new.id,),
         )
-    ban = Step(
-        constraint_commands.ban(vm.id, node, _format_duration(lifetime_s)), Outcome.AWAY, node
+    ban = ChangeStep(
+        constraint_commands.ban(vm.id, node, _format_duration(lifetime_s)), ExpectedState.AWAY, node
     )
     steps, undo = (*map(_step_to_lift, old), ban), (_step_to_lift(new),)
     return Change(ChangeKind.BAN, steps, undo, vm.id, vm.node or "", lifetime_s=lifetime_s)
@@ -101,7 +104,7 @@ def _plan_preference(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None
     )
 
 
-def _plan_undo(replaced: tuple[Constraint, ...], new: Constraint) -> tuple[Step, ...]:
+def _plan_undo(replaced: tuple[Constraint, ...], new: Constraint) -> tuple[ChangeStep, ...]:
     """Return the steps that remove a new `cli-prefer` constraint, and restore the constraints that
     it `replaced`. There are none if it only changed a lifetime, or replaced a rule."""
     others = [_step_to_set(each) for each in replaced if each.id != new.id]
@@ -181,24 +184,24 @@ def _find_constraints(
     return tuple(c for c in vm.constraints if c.kind is kind and node in (None, c.node))
 
 
-def _step_to_set(constraint: Constraint) -> Step:
+def _step_to_set(constraint: Constraint) -> ChangeStep:
     """Return the step that adds this constraint."""
     command = constraint_commands.add_constraint(constraint)
-    return Step(command, _SET[constraint.kind], constraint.node or "")
+    return ChangeStep(command, _SET[constraint.kind], constraint.node or "")
 
 
-def _step_to_overwrite(constraint: Constraint) -> Step:
+def _step_to_overwrite(constraint: Constraint) -> ChangeStep:
     """Return the step that replaces the constraint of that id. It is a patch, because `cibadmin
     --modify` would merge the two."""
     step = _step_to_set(constraint)
     return replace(step, command=edit_marks.permanent(step.command))
 
 
-def _step_to_lift(constraint: Constraint) -> Step:
+def _step_to_lift(constraint: Constraint) -> ChangeStep:
     """Return the step that deletes this constraint by its id. `crm_resource --clear` would remove
     both the ban and the preference for the node."""
     command = constraint_commands.delete_constraint(constraint.id)
-    return Step(command, _LIFTED[constraint.kind], constraint.node or "")
+    return ChangeStep(command, _LIFTED[constraint.kind], constraint.node or "")
 
 
 def _format_expiry(moment: float) -> str:

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 
 from backends.analysis.op_history import failed_migration
 from backends.analysis.preconditions import unprotected
-from backends.model.change import Change, ChangeKind, Outcome, Step
+from backends.model.change import Change, ChangeKind, ChangeStep, ExpectedState
 from backends.model.cluster import LOST, VM, Cluster, NodeKind
 from backends.model.commands import history_commands, resource_commands
 from backends.model.replace import replace
@@ -97,7 +97,7 @@ def _plan_resource_probes(
     groups = {vm.group for vm in cluster.vms if vm.group is not None}
     alone = kind is ChangeKind.REFRESH or (resource is not None and resource.parent in groups)
     command = history_commands.reprobe if alone else history_commands.cleanup
-    steps = tuple(Step(command(name, node), Outcome.PROBED, node) for node in nodes)
+    steps = tuple(ChangeStep(command(name, node), ExpectedState.PROBED, node) for node in nodes)
     return Change(kind, steps, vm=name)
 
 
@@ -111,10 +111,13 @@ def _plan_vm_probes(
     if (unmet := unprotected(cluster, vm)) is not None:
         return str(unmet)
     probes = tuple(
-        Step(history_commands.reprobe(name, node), Outcome.PROBED, node) for node in nodes
+        ChangeStep(history_commands.reprobe(name, node), ExpectedState.PROBED, node)
+        for node in nodes
     )
     if vm.maintenance:
         return Change(kind, probes, vm=name, node=vm.node or "")
-    begin = Step(resource_commands.hold(name, name), Outcome.IN_MAINTENANCE)
-    end = Step(resource_commands.release(name, vm.own_maintenance), Outcome.OUT_OF_MAINTENANCE)
+    begin = ChangeStep(resource_commands.hold(name, name), ExpectedState.IN_MAINTENANCE)
+    end = ChangeStep(
+        resource_commands.release(name, vm.own_maintenance), ExpectedState.OUT_OF_MAINTENANCE
+    )
     return Change(kind, (begin, *probes, end), vm=name, node=vm.node or "")

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from msgspec import Struct
 
-from backends.model.change import Change, ChangeKind, Outcome, Step
+from backends.model.change import Change, ChangeKind, ChangeStep, ExpectedState
 from backends.model.cluster import Cluster
 from backends.model.text import span_text
 from backends.operations.workflows.change import bans, cleanup, nodes, resources, vms
@@ -48,20 +48,20 @@ class ChangeSpec(Struct, frozen=True, kw_only=True):
         """Return whether the purpose of this change is to stop or restart a guest."""
         return bool(self.word)
 
-    def describe_title(self, name: str, steps: Sequence[Step]) -> str:
+    def describe_title(self, name: str, steps: Sequence[ChangeStep]) -> str:
         """Return the title of a single change with these steps."""
         return (self.title_with_node or self.title).format(name, _find_node(steps))
 
-    def describe_doing(self, name: str, steps: Sequence[Step]) -> str:
+    def describe_doing(self, name: str, steps: Sequence[ChangeStep]) -> str:
         """Say what a single change with these steps does."""
         return (self.doing_with_node or self.doing).format(name, _find_node(steps))
 
-    def describe_done(self, name: str, steps: Sequence[Step]) -> str:
+    def describe_done(self, name: str, steps: Sequence[ChangeStep]) -> str:
         """Return the last line of a single change with these steps."""
         return self.done.format(name, _find_node(steps))
 
 
-def _find_node(steps: Sequence[Step]) -> str:
+def _find_node(steps: Sequence[ChangeStep]) -> str:
     """Return the node of the ban or preference that these steps set or remove."""
     return (steps[-1].node if steps else "") or "the node"
 
@@ -285,9 +285,9 @@ SPECS: Mapping[ChangeKind, ChangeSpec] = {
 }
 
 
-def find_restored_home(steps: Iterable[Step]) -> str | None:
+def find_restored_home(steps: Iterable[ChangeStep]) -> str | None:
     """Return the node that the VM prefers again after these steps, which undo a preference."""
-    return next((step.node for step in steps if step.until == Outcome.PREFERRED), None)
+    return next((step.node for step in steps if step.until == ExpectedState.PREFERRED), None)
 
 
 def warning_of(cluster: Cluster, change: Change, started: Collection[str] = ()) -> str:

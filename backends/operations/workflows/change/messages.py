@@ -12,7 +12,7 @@ from collections.abc import Collection, Sequence
 from backends.analysis.remote import find_connection
 from backends.analysis.states import node_state_text, standing_text
 from backends.journal.intents import AnyChangeIntent, BatchIntent, ChangeIntent
-from backends.model.change import ChangeKind, Outcome, Step
+from backends.model.change import ChangeKind, ChangeStep, ExpectedState
 from backends.model.cluster import Cluster
 from backends.model.errors import (
     WorkflowFailed,
@@ -22,11 +22,11 @@ from backends.operations.planning.series import name_or_count
 from backends.operations.workflows.change.kinds import SPECS, find_restored_home
 
 _UNTIL: dict[str, str] = {
-    Outcome.PROBED: "has been checked by Pacemaker",
-    Outcome.AWAY: "is banned from {0} and is not running there",
-    Outcome.PREFERRED: "prefers {0}",
-    Outcome.NOT_PREFERRED: "no longer prefers {0}",
-    Outcome.ALLOWED: "may run on {0} again",
+    ExpectedState.PROBED: "has been checked by Pacemaker",
+    ExpectedState.AWAY: "is banned from {0} and is not running there",
+    ExpectedState.PREFERRED: "prefers {0}",
+    ExpectedState.NOT_PREFERRED: "no longer prefers {0}",
+    ExpectedState.ALLOWED: "may run on {0} again",
 }
 """Where "is" and the word of the journal would not say it."""
 
@@ -37,7 +37,7 @@ def describe_batch(intent: BatchIntent) -> str:
     return doing.format(name_or_count([each.vm for each in intent.changes]))
 
 
-def describe_wait(change: ChangeIntent, step: Step) -> str:
+def describe_wait(change: ChangeIntent, step: ChangeStep) -> str:
     """Say which state a step of a single change waits for."""
     name = change.vm or change.node
     if step.bystander is not None:
@@ -115,18 +115,20 @@ def explain_partial_batch(
 
 
 def _explain_unfinished(
-    cluster: Cluster, intent: ChangeIntent, rest: Sequence[Step], why: str
+    cluster: Cluster, intent: ChangeIntent, rest: Sequence[ChangeStep], why: str
 ) -> WorkflowFailed:
     """Return an error with the state of the VM or node, and how to make up for the `rest`."""
     fix = _advise_on_rest(cluster, intent, rest) if rest else "check the failed actions"
     return WorkflowFailed(f"{why}; {describe_state(cluster, intent)}", fix=fix)
 
 
-def _advise_on_rest(cluster: Cluster, intent: ChangeIntent, rest: Sequence[Step]) -> str | None:
+def _advise_on_rest(
+    cluster: Cluster, intent: ChangeIntent, rest: Sequence[ChangeStep]
+) -> str | None:
     """Name the commands of vmferry that check these steps again, and then take them."""
     if intent.kind in (ChangeKind.CLEANUP, ChangeKind.REFRESH):
         commands = _list_after_probes(cluster, intent, rest)
-    elif rest[-1].until == Outcome.RUNNING:
+    elif rest[-1].until == ExpectedState.RUNNING:
         commands = [_quote("start", intent.vm)]
     elif intent.kind == ChangeKind.POWER_OFF:
         commands = [_quote("stop", intent.vm, "--power-off")]
@@ -138,7 +140,9 @@ def _advise_on_rest(cluster: Cluster, intent: ChangeIntent, rest: Sequence[Step]
     return f"fix the cause, then run {', then '.join(commands)}" if commands else None
 
 
-def _list_after_probes(cluster: Cluster, intent: ChangeIntent, rest: Sequence[Step]) -> list[str]:
+def _list_after_probes(
+    cluster: Cluster, intent: ChangeIntent, rest: Sequence[ChangeStep]
+) -> list[str]:
     """Return the commands that finish a cleanup or a refresh.
 
     The holds of other resources need none if they have a record. The end of the operation reverts
@@ -148,11 +152,11 @@ def _list_after_probes(cluster: Cluster, intent: ChangeIntent, rest: Sequence[St
     if intent.vm in recorded and cluster.vm(intent.vm) is not None:
         return [_quote("abort", intent.vm)]  # It probes the VM again before it ends the hold.
     commands = []
-    if any(step.until == Outcome.PROBED for step in rest):
+    if any(step.until == ExpectedState.PROBED for step in rest):
         commands.append(_quote(intent.kind, intent.vm))
     for step in rest:
         held = intent.vm if step.bystander is None else step.bystander
-        if step.until == Outcome.OUT_OF_MAINTENANCE and held not in recorded:
+        if step.until == ExpectedState.OUT_OF_MAINTENANCE and held not in recorded:
             commands.append(_quote("maintenance", held or "cluster", "--end"))
     return commands
 

@@ -2,24 +2,26 @@
 
 from __future__ import annotations
 
-from backends.model.change import Change, ChangeKind, Outcome, Step
+from backends.model.change import Change, ChangeKind, ChangeStep, ExpectedState
 from backends.model.cluster import Node, NodeKind
 from backends.model.commands import cib_commands, node_commands, power_commands
 from backends.operations.workflows.change.request import Request
 
-BEGIN_CLUSTER_MAINTENANCE = Step(
-    cib_commands.set_option("maintenance-mode", "true"), Outcome.IN_MAINTENANCE
+BEGIN_CLUSTER_MAINTENANCE = ChangeStep(
+    cib_commands.set_option("maintenance-mode", "true"), ExpectedState.IN_MAINTENANCE
 )
-END_CLUSTER_MAINTENANCE = Step(
-    cib_commands.delete_option("maintenance-mode"), Outcome.OUT_OF_MAINTENANCE
+END_CLUSTER_MAINTENANCE = ChangeStep(
+    cib_commands.delete_option("maintenance-mode"), ExpectedState.OUT_OF_MAINTENANCE
 )
 
 
 def switch_node_maintenance(request: Request) -> Change | str:
     """Plan to begin or end the maintenance mode of a node, or return why not."""
     node = request.require_node(request.name)
-    begin = Step(node_commands.set_node_maintenance(node.name), Outcome.IN_MAINTENANCE)
-    end = Step(node_commands.end_node_maintenance(node.name), Outcome.OUT_OF_MAINTENANCE)
+    begin = ChangeStep(node_commands.set_node_maintenance(node.name), ExpectedState.IN_MAINTENANCE)
+    end = ChangeStep(
+        node_commands.end_node_maintenance(node.name), ExpectedState.OUT_OF_MAINTENANCE
+    )
     steps = (begin, end) if request.kind is ChangeKind.NODE_MAINTENANCE else (end, begin)
     return _why_no_host(node) or _plan_switch(request, node.name, *steps, is_on=node.maintenance)
 
@@ -36,16 +38,16 @@ def confirm_fencing(request: Request) -> Change | str:
     node = request.require_node(request.name)
     if not node.unclean:
         return f"{node.name} is not waiting to be fenced"
-    confirm = Step(power_commands.confirm_fencing(node.name), Outcome.FENCED)
+    confirm = ChangeStep(power_commands.confirm_fencing(node.name), ExpectedState.FENCED)
     return _why_no_host(node) or Change(request.kind, (confirm,), node=node.name)
 
 
 def _plan_switch(
-    request: Request, node: str, step: Step, undo: Step, *, is_on: bool
+    request: Request, node: str, step: ChangeStep, undo: ChangeStep, *, is_on: bool
 ) -> Change | str:
     """Return the change that turns the maintenance mode of a node or the cluster on or off, or say
     that it already is."""
-    if is_on == (step.until == Outcome.IN_MAINTENANCE):
+    if is_on == (step.until == ExpectedState.IN_MAINTENANCE):
         return f"{node or 'the cluster'} is {'already' if is_on else 'not'} in maintenance mode"
     return Change(request.kind, (step,), (undo,), node=node)
 

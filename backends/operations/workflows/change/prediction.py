@@ -10,7 +10,7 @@ from msgspec import Struct
 from backends.analysis.health.causes import tell_cause, why_no_host
 from backends.analysis.stops import INTERRUPTING, stopped_guests, why_fenced
 from backends.backend import Backend
-from backends.model.change import Change, ChangeKind, Hold, Outcome, Step
+from backends.model.change import Change, ChangeKind, ChangeStep, ExpectedState, Hold
 from backends.model.cluster import VM, Cluster, VMState
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
@@ -72,7 +72,7 @@ async def _protect_bystanders(
 ) -> tuple[Change, tuple[Action, ...]]:
     """Return the change and its predicted actions. A cleanup or refresh gets temporary maintenance
     mode for the other resources that its probes would disturb, or else for the whole cluster."""
-    if any(step.until == Outcome.PROBED for step in change.steps):
+    if any(step.until == ExpectedState.PROBED for step in change.steps):
         bystanders = await find_bystanders(
             backend, change.vm, lambda holds: _with_holds(change, holds).commands, most=MOST_HOLDS
         )
@@ -86,7 +86,7 @@ async def hold_new_bystanders(backend: Backend, change: Change) -> Change:
     """Add temporary maintenance mode to a planned cleanup or refresh for any further resource that
     its probes would now disturb, as after a new order constraint. Raises what `Backend.simulate`
     raises."""
-    if not any(step.until == Outcome.PROBED for step in change.steps):
+    if not any(step.until == ExpectedState.PROBED for step in change.steps):
         return change
     bystanders = await find_bystanders(
         backend, change.vm, lambda holds: _with_holds(change, holds).commands, most=MOST_HOLDS
@@ -98,8 +98,14 @@ async def hold_new_bystanders(backend: Backend, change: Change) -> Change:
 def _with_holds(change: Change, holds: Sequence[Hold]) -> Change:
     """Return the change with steps that put these other resources into maintenance mode first, and
     take them out last."""
-    begin = (Step(h.begin(change.vm), Outcome.IN_MAINTENANCE, bystander=h.resource) for h in holds)
-    end = (Step(hold.end, Outcome.OUT_OF_MAINTENANCE, bystander=hold.resource) for hold in holds)
+    begin = (
+        ChangeStep(h.begin(change.vm), ExpectedState.IN_MAINTENANCE, bystander=h.resource)
+        for h in holds
+    )
+    end = (
+        ChangeStep(hold.end, ExpectedState.OUT_OF_MAINTENANCE, bystander=hold.resource)
+        for hold in holds
+    )
     return replace(change, steps=(*begin, *change.steps, *end))
 
 
@@ -108,7 +114,7 @@ def _in_cluster_maintenance(change: Change) -> Change:
     of that of single resources."""
     begin = replace(BEGIN_CLUSTER_MAINTENANCE, bystander="")
     end = replace(END_CLUSTER_MAINTENANCE, bystander="")
-    probes = (step for step in change.steps if step.until == Outcome.PROBED)
+    probes = (step for step in change.steps if step.until == ExpectedState.PROBED)
     return replace(change, steps=(begin, *probes, end))
 
 
@@ -125,9 +131,9 @@ def why_no_effect(cluster: Cluster, change: Change, actions: Sequence[Action]) -
         return None
     if SPECS[change.kind].stops_guest and not any(action.kind in INTERRUPTING for action in own):
         return f"Pacemaker would not stop {name}"
-    if last.until == Outcome.RUNNING:
+    if last.until == ExpectedState.RUNNING:
         return _why_no_start(cluster, change, own)
-    if last.until == Outcome.PREFERRED and vm is not None:
+    if last.until == ExpectedState.PREFERRED and vm is not None:
         return _why_no_move(vm, last.node, own)
     return None
 

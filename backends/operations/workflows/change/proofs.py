@@ -8,7 +8,7 @@ from backends.analysis.constraints import as_group
 from backends.analysis.moves.outcome import is_preferred_on
 from backends.analysis.op_history import Call, operation_key
 from backends.analysis.states import standing_text
-from backends.model.change import Change, ChangeKind, Outcome
+from backends.model.change import Change, ChangeKind, ExpectedState
 from backends.model.cluster import VM, Cluster, ConstraintKind, VMState
 from backends.model.plan import Action
 from backends.model.resources import Resource, ResourceKind
@@ -20,7 +20,7 @@ def is_reached(
     """Return whether the VM or resource is in the state that `outcome` names, such as stopped.
     Without `vm`, check the node, and without either, the cluster. An unknown outcome is never
     reached. `before`: the VM's operation history when the change began."""
-    if outcome == Outcome.PROBED:
+    if outcome == ExpectedState.PROBED:
         return _is_probed(cluster, vm, node, before)
     if outcome in _AT_A_NODE:
         there = cluster.vm(vm)
@@ -32,13 +32,16 @@ def is_reached(
         known = cluster.vm(vm)
         proof = _OF_A_VM.get(outcome)
         return known is not None and proof is not None and proof(known)
-    if outcome == Outcome.FENCED:
+    if outcome == ExpectedState.FENCED:
         lost = cluster.node(node)
         return lost is not None and not lost.unclean
     managed = cluster.node(node) if node else cluster
-    if managed is None or outcome not in (Outcome.IN_MAINTENANCE, Outcome.OUT_OF_MAINTENANCE):
+    if managed is None or outcome not in (
+        ExpectedState.IN_MAINTENANCE,
+        ExpectedState.OUT_OF_MAINTENANCE,
+    ):
         return False
-    return bool(managed.maintenance) is (outcome == Outcome.IN_MAINTENANCE)
+    return bool(managed.maintenance) is (outcome == ExpectedState.IN_MAINTENANCE)
 
 
 def list_unmet(change: Change, planned: Sequence[Action], cluster: Cluster) -> Iterator[str]:
@@ -59,9 +62,9 @@ def list_unmet(change: Change, planned: Sequence[Action], cluster: Cluster) -> I
 def _is_reached_by_resource(cluster: Cluster, outcome: str, resource: Resource) -> bool:
     """Return whether a resource other than a VM is in the state that `outcome` names, such as
     stopped."""
-    if outcome not in (Outcome.RUNNING, Outcome.STOPPED):
+    if outcome not in (ExpectedState.RUNNING, ExpectedState.STOPPED):
         return outcome in _OF_A_RESOURCE and _OF_A_RESOURCE[outcome](resource)
-    stopped = outcome == Outcome.STOPPED
+    stopped = outcome == ExpectedState.STOPPED
     return (
         resource.is_disabled is stopped
         and all(active is not stopped for active in are_active(cluster, resource))
@@ -141,25 +144,25 @@ def _is_at_home(vm: VM, node: str) -> bool:
 
 
 _AT_A_NODE: Mapping[str, Callable[[VM, str], bool]] = {
-    Outcome.AWAY: lambda vm, node: _is_banned(vm, node) and node not in vm.nodes,
-    Outcome.PREFERRED: _is_at_home,
-    Outcome.NOT_PREFERRED: lambda vm, node: not is_preferred_on(vm, node),
-    Outcome.ALLOWED: _is_allowed,
+    ExpectedState.AWAY: lambda vm, node: _is_banned(vm, node) and node not in vm.nodes,
+    ExpectedState.PREFERRED: _is_at_home,
+    ExpectedState.NOT_PREFERRED: lambda vm, node: not is_preferred_on(vm, node),
+    ExpectedState.ALLOWED: _is_allowed,
 }
 _OF_A_VM: Mapping[str, Callable[[VM], bool]] = {
-    Outcome.RUNNING: _is_running,
-    Outcome.STOPPING: _is_stopping,
-    Outcome.STOPPED: _is_stopped,
-    Outcome.IN_MAINTENANCE: lambda vm: vm.maintenance,
-    Outcome.OUT_OF_MAINTENANCE: lambda vm: not vm.maintenance,
-    Outcome.UNMANAGED: _is_unmanaged,
-    Outcome.MANAGED: lambda vm: not _is_unmanaged(vm),
+    ExpectedState.RUNNING: _is_running,
+    ExpectedState.STOPPING: _is_stopping,
+    ExpectedState.STOPPED: _is_stopped,
+    ExpectedState.IN_MAINTENANCE: lambda vm: vm.maintenance,
+    ExpectedState.OUT_OF_MAINTENANCE: lambda vm: not vm.maintenance,
+    ExpectedState.UNMANAGED: _is_unmanaged,
+    ExpectedState.MANAGED: lambda vm: not _is_unmanaged(vm),
 }
 _OF_A_RESOURCE: Mapping[str, Callable[[Resource], bool]] = {
-    Outcome.IN_MAINTENANCE: lambda resource: resource.maintenance,
-    Outcome.OUT_OF_MAINTENANCE: lambda resource: not resource.maintenance,
-    Outcome.UNMANAGED: lambda resource: is_false(resource.own_managed),
-    Outcome.MANAGED: lambda resource: not is_false(resource.own_managed),
+    ExpectedState.IN_MAINTENANCE: lambda resource: resource.maintenance,
+    ExpectedState.OUT_OF_MAINTENANCE: lambda resource: not resource.maintenance,
+    ExpectedState.UNMANAGED: lambda resource: is_false(resource.own_managed),
+    ExpectedState.MANAGED: lambda resource: not is_false(resource.own_managed),
 }
 """For those that run no VM."""
 

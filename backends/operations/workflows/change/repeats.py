@@ -3,30 +3,30 @@
 from __future__ import annotations
 
 from backends.analysis.constraints import with_left_bans
-from backends.model.change import ChangeKind, Outcome
+from backends.model.change import ChangeKind, ExpectedState
 from backends.model.cluster import ConstraintKind, NodeState
 from backends.operations.workflows.change.bans import lasts_as_asked
 from backends.operations.workflows.change.proofs import is_reached, with_members
 from backends.operations.workflows.change.request import Request
 
 _OF_RESOURCES = {
-    ChangeKind.START: Outcome.RUNNING,
-    ChangeKind.STOP: Outcome.STOPPED,
-    ChangeKind.POWER_OFF: Outcome.STOPPED,
-    ChangeKind.MAINTENANCE: Outcome.IN_MAINTENANCE,
-    ChangeKind.END_MAINTENANCE: Outcome.OUT_OF_MAINTENANCE,
-    ChangeKind.UNMANAGE: Outcome.UNMANAGED,
-    ChangeKind.MANAGE: Outcome.MANAGED,
+    ChangeKind.START: ExpectedState.RUNNING,
+    ChangeKind.STOP: ExpectedState.STOPPED,
+    ChangeKind.POWER_OFF: ExpectedState.STOPPED,
+    ChangeKind.MAINTENANCE: ExpectedState.IN_MAINTENANCE,
+    ChangeKind.END_MAINTENANCE: ExpectedState.OUT_OF_MAINTENANCE,
+    ChangeKind.UNMANAGE: ExpectedState.UNMANAGED,
+    ChangeKind.MANAGE: ExpectedState.MANAGED,
 }
 _OF_NODES = {
-    ChangeKind.NODE_MAINTENANCE: Outcome.IN_MAINTENANCE,
-    ChangeKind.END_NODE_MAINTENANCE: Outcome.OUT_OF_MAINTENANCE,
-    ChangeKind.CLUSTER_MAINTENANCE: Outcome.IN_MAINTENANCE,
-    ChangeKind.END_CLUSTER_MAINTENANCE: Outcome.OUT_OF_MAINTENANCE,
+    ChangeKind.NODE_MAINTENANCE: ExpectedState.IN_MAINTENANCE,
+    ChangeKind.END_NODE_MAINTENANCE: ExpectedState.OUT_OF_MAINTENANCE,
+    ChangeKind.CLUSTER_MAINTENANCE: ExpectedState.IN_MAINTENANCE,
+    ChangeKind.END_CLUSTER_MAINTENANCE: ExpectedState.OUT_OF_MAINTENANCE,
 }
 _SET = {
-    ChangeKind.BAN: (ConstraintKind.BAN, Outcome.AWAY),
-    ChangeKind.PREFER: (ConstraintKind.PREFER, Outcome.PREFERRED),
+    ChangeKind.BAN: (ConstraintKind.BAN, ExpectedState.AWAY),
+    ChangeKind.PREFER: (ConstraintKind.PREFER, ExpectedState.PREFERRED),
 }
 _LIFTED = {
     ChangeKind.LIFT_BAN: ConstraintKind.BAN,
@@ -76,19 +76,19 @@ def is_already_so(request: Request) -> bool:
     return False
 
 
-def _has_state(request: Request, goal: Outcome) -> bool:
+def _has_state(request: Request, goal: ExpectedState) -> bool:
     """Return whether the resource is beyond doubt in the state that the request asks for."""
     cluster, name = request.cluster, request.name
     vm = cluster.vm(name)
-    if vm is not None and vm.found_on and goal in (Outcome.RUNNING, Outcome.STOPPED):
+    if vm is not None and vm.found_on and goal in (ExpectedState.RUNNING, ExpectedState.STOPPED):
         return False  # libvirt contradicts Pacemaker.
     resource = cluster.resource(name) or request.vm
-    if goal is Outcome.MANAGED and not resource.managed and not resource.maintenance:
+    if goal is ExpectedState.MANAGED and not resource.managed and not resource.maintenance:
         return False  # Its group or the defaults keep it unmanaged.
     return is_reached(cluster, goal, name, "")
 
 
-def _has_constraint(request: Request, kind: ConstraintKind, goal: Outcome) -> bool:
+def _has_constraint(request: Request, kind: ConstraintKind, goal: ExpectedState) -> bool:
     """Return whether the VM already has the requested ban or preference, and is placed
     accordingly."""
     node = request.node or request.vm.node or ""

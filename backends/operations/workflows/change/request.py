@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from msgspec import Struct
 
-from backends.model.change import Change, ChangeKind, Step
+from backends.model.change import Change, ChangeKind, ChangeStep
 from backends.model.cluster import VM, Cluster, Node
 from backends.model.errors import Unknown
 
@@ -40,7 +40,7 @@ class Request(Struct, frozen=True):
             raise Unknown(f"no node {name!r} in this cluster", fix=f"the nodes are: {names}")
         return node
 
-    def change_vm(self, *steps: Step, undo: Step | None = None) -> Change:
+    def change_vm(self, *steps: ChangeStep, undo: ChangeStep | None = None) -> Change:
         """Return the requested change of the VM, made of these steps."""
         return Change(self.kind, steps, (undo,) if undo else (), self.name, self.vm.node or "")
 

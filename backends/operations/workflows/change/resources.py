@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-from backends.model.change import Change, ChangeKind, Outcome, Step
+from backends.model.change import Change, ChangeKind, ChangeStep, ExpectedState
 from backends.model.cluster import Cluster
 from backends.model.commands import edit_marks, resource_commands
 from backends.model.replace import replace
@@ -34,9 +34,12 @@ def start_or_stop(request: Request) -> Change | str:
     starts_all = request.kind is ChangeKind.START and all(map(is_stopped_role, roles.values()))
     if isinstance(change, Change) and starts_all:
         # The members come first: if both have a role, crm_resource removes only the member's.
-        first = (Step(resource_commands.delete_meta(name, ROLE), Outcome.STOPPED) for name in roles)
+        first = (
+            ChangeStep(resource_commands.delete_meta(name, ROLE), ExpectedState.STOPPED)
+            for name in roles
+        )
         last = (
-            Step(resource_commands.set_meta(name, ROLE, roles[name]), Outcome.STOPPED)
+            ChangeStep(resource_commands.set_meta(name, ROLE, roles[name]), ExpectedState.STOPPED)
             for name in roles
         )
         return replace(change, steps=(*first, *change.steps), undo=(*change.undo, *last))
@@ -107,7 +110,7 @@ def _sparing_members(
     return replace(change, steps=_as_patches(change.steps), undo=_as_patches(change.undo))
 
 
-def _as_patches(steps: Iterable[Step]) -> tuple[Step, ...]:
+def _as_patches(steps: Iterable[ChangeStep]) -> tuple[ChangeStep, ...]:
     """Turn these steps into CIB patches, because crm_resource would write to the members."""
     return tuple(replace(step, command=edit_marks.permanent(step.command)) for step in steps)
 
@@ -121,12 +124,12 @@ def _plan_target_role(cluster: Cluster, kind: ChangeKind, resource: Resource) ->
     if kind is ChangeKind.START:
         if not is_stopped_role(before):
             return f"{name} does not have target-role=Stopped set on it"
-        start = Step(resource_commands.delete_meta(name, ROLE), Outcome.RUNNING)
-        return Change(kind, (start,), (Step(restore, Outcome.STOPPED),), name)
+        start = ChangeStep(resource_commands.delete_meta(name, ROLE), ExpectedState.RUNNING)
+        return Change(kind, (start,), (ChangeStep(restore, ExpectedState.STOPPED),), name)
     if is_stopped_role(before) or not any(are_active(cluster, resource)):
         return f"{name} is already stopped"
-    stop = Step(resource_commands.set_meta(name, ROLE, "Stopped"), Outcome.STOPPED)
-    again = Step(restore, Outcome.RUNNING)
+    stop = ChangeStep(resource_commands.set_meta(name, ROLE, "Stopped"), ExpectedState.STOPPED)
+    again = ChangeStep(restore, ExpectedState.RUNNING)
     if kind is ChangeKind.RESTART:
         return Change(kind, (stop, again), vm=name)
     return Change(kind, (stop,), (again,), name)
@@ -139,14 +142,18 @@ def _plan_maintenance(kind: ChangeKind, resource: Resource) -> Change | str:
     if kind is ChangeKind.MAINTENANCE:
         if resource.maintenance:
             return f"{name} is already in maintenance mode"
-        begin = Step(resource_commands.set_maintenance(name), Outcome.IN_MAINTENANCE)
-        return Change(kind, (begin,), (Step(restore, Outcome.OUT_OF_MAINTENANCE),), name)
+        begin = ChangeStep(resource_commands.set_maintenance(name), ExpectedState.IN_MAINTENANCE)
+        return Change(
+            kind, (begin,), (ChangeStep(restore, ExpectedState.OUT_OF_MAINTENANCE),), name
+        )
     if not resource.maintenance:
         return f"{name} is not in maintenance mode"
     if before is None:
         return f"{name} inherits maintenance mode from its group or the defaults. End it there"
-    end = Step(resource_commands.restore_maintenance(name, None), Outcome.OUT_OF_MAINTENANCE)
-    return Change(kind, (end,), (Step(restore, Outcome.IN_MAINTENANCE),), name)
+    end = ChangeStep(
+        resource_commands.restore_maintenance(name, None), ExpectedState.OUT_OF_MAINTENANCE
+    )
+    return Change(kind, (end,), (ChangeStep(restore, ExpectedState.IN_MAINTENANCE),), name)
 
 
 def _plan_management(kind: ChangeKind, resource: Resource) -> Change | str:
@@ -156,9 +163,11 @@ def _plan_management(kind: ChangeKind, resource: Resource) -> Change | str:
     if kind is ChangeKind.UNMANAGE:
         if is_false(before):
             return f"{name} is already unmanaged"
-        begin = Step(resource_commands.set_meta(name, MANAGED, "false"), Outcome.UNMANAGED)
-        return Change(kind, (begin,), (Step(restore, Outcome.MANAGED),), name)
+        begin = ChangeStep(
+            resource_commands.set_meta(name, MANAGED, "false"), ExpectedState.UNMANAGED
+        )
+        return Change(kind, (begin,), (ChangeStep(restore, ExpectedState.MANAGED),), name)
     if not is_false(before):
         return f"{name} does not have is-managed=false set on it"
-    end = Step(resource_commands.delete_meta(name, MANAGED), Outcome.MANAGED)
-    return Change(kind, (end,), (Step(restore, Outcome.UNMANAGED),), name)
+    end = ChangeStep(resource_commands.delete_meta(name, MANAGED), ExpectedState.MANAGED)
+    return Change(kind, (end,), (ChangeStep(restore, ExpectedState.UNMANAGED),), name)

@@ -14,7 +14,7 @@ from backends.aio.threads import run_in_thread
 from backends.analysis.op_history import calls
 from backends.journal.format import End
 from backends.journal.intents import AnyChangeIntent, BatchIntent, ChangeIntent, list_changes
-from backends.model.change import Change, ChangeKind, Outcome, Step
+from backends.model.change import Change, ChangeKind, ChangeStep, ExpectedState
 from backends.model.cluster import Cluster, Failure
 from backends.model.commands.edit_marks import together
 from backends.model.effects import meta_changed_by
@@ -260,7 +260,7 @@ async def _prove(
     first = changes[0]
     step = first.steps[number]
     is_single = isinstance(intent, ChangeIntent)
-    is_final_start = step.until == Outcome.RUNNING and number == len(first.steps) - 1
+    is_final_start = step.until == ExpectedState.RUNNING and number == len(first.steps) - 1
     failed_before = run.cluster.failures
     waiting = changes
     reported_count = 0
@@ -287,7 +287,7 @@ async def _prove(
     await run.until(are_all_proven, within_s=IDLE_S, idle=True, meanwhile=attend_to_failures)
     proven = [each for each in changes if each not in waiting]
     resource = before.resource(first.vm)
-    if proven and step.until == Outcome.PROBED and resource is not None:
+    if proven and step.until == ExpectedState.PROBED and resource is not None:
         await _wait_until_found(run, resource)
     return proven
 
@@ -296,24 +296,24 @@ def _is_proven(cluster: Cluster, change: ChangeIntent, number: int, before: Clus
     """Return whether the wait for this step is over: it has taken effect, the node to probe was
     fenced, or a colleague has set the maintenance mode that it was to end."""
     step = change.steps[number]
-    if step.until == Outcome.PROBED:
+    if step.until == ExpectedState.PROBED:
         fenced = {each.node for each in list_past_fencings(cluster) - list_past_fencings(before)}
         if step.node in fenced:
             return True  # That node answers no probe, and runs nothing.
     return _has_reached_outcome(cluster, change, step) or _is_taken_over(cluster, step)
 
 
-def _has_reached_outcome(cluster: Cluster, intent: ChangeIntent, step: Step) -> bool:
+def _has_reached_outcome(cluster: Cluster, intent: ChangeIntent, step: ChangeStep) -> bool:
     """Return whether the resource or node that a step is about is in the state it waits for."""
     if step.bystander is not None:
         return is_reached(cluster, step.until, step.bystander, "")
     return is_reached(cluster, step.until, intent.vm, step.node or intent.node or "", intent.calls)
 
 
-def _is_taken_over(cluster: Cluster, step: Step) -> bool:
+def _is_taken_over(cluster: Cluster, step: ChangeStep) -> bool:
     """Return whether this step has ended vmferry's temporary maintenance mode, but the resource
     stays in maintenance because somebody else has set that too."""
-    if step.until != Outcome.OUT_OF_MAINTENANCE or step.command.edit is None:
+    if step.until != ExpectedState.OUT_OF_MAINTENANCE or step.command.edit is None:
         return False
     [name] = meta_changed_by([step.command])
     held = cluster.vm(name) or cluster.resource(name)
@@ -328,7 +328,7 @@ async def _require_next_try(run: Run, intent: ChangeIntent, earlier: Collection[
     own = with_members(cluster, name)
     new = [failure for failure in cluster.failures if failure not in earlier]
     nodes = sorted({each.node for each in new if each.task == "start" and each.resource in own})
-    if not nodes or is_busy(cluster) or is_reached(cluster, Outcome.RUNNING, name, ""):
+    if not nodes or is_busy(cluster) or is_reached(cluster, ExpectedState.RUNNING, name, ""):
         return
     with suppress(Unreachable, TimedOut):
         before = await run.backend.configuration()

@@ -7,7 +7,7 @@ from collections.abc import Collection
 from backends.analysis.health.causes import Errors, tell_cause, why_down
 from backends.analysis.hosts import why_no_libvirt
 from backends.analysis.states import standing_text, state_text
-from backends.model.change import Change, Outcome, Step
+from backends.model.change import Change, ChangeStep, ExpectedState
 from backends.model.cluster import VM, Cluster, VMState
 from backends.model.commands import edit_marks, guest_commands, resource_commands
 from backends.model.commands.resource_commands import MAINTENANCE, restore_meta
@@ -43,8 +43,8 @@ def start(request: Request) -> Change | str:
             command = resource_commands.delete_meta(vm.id, ROLE)
         elif sum(each.group == group.id for each in cluster.vms) == 1:
             return resources.start_or_stop(replace(request, name=group.id))
-    undo = Step(restore_meta(vm.id, ROLE, vm.own_target_role), Outcome.STOPPED)
-    return request.change_vm(Step(command, Outcome.RUNNING), undo=undo)
+    undo = ChangeStep(restore_meta(vm.id, ROLE, vm.own_target_role), ExpectedState.STOPPED)
+    return request.change_vm(ChangeStep(command, ExpectedState.RUNNING), undo=undo)
 
 
 def describe_left_off(cluster: Cluster, vm: VM, started: Collection[str]) -> str:
@@ -96,8 +96,10 @@ def power_off(request: Request) -> Change | str:
     """Plan to cut a VM's power, or return why not. Pacemaker begins to stop it first. Otherwise it
     would take the guest for failed, and start it again."""
     vm = request.vm
-    begin = Step(stop_step(vm).command, Outcome.STOPPING)
-    cut = Step(guest_commands.power_off(vm.domain or vm.id, vm.node or ""), Outcome.STOPPED)
+    begin = ChangeStep(stop_step(vm).command, ExpectedState.STOPPING)
+    cut = ChangeStep(
+        guest_commands.power_off(vm.domain or vm.id, vm.node or ""), ExpectedState.STOPPED
+    )
     if reason := _why_not_stoppable(request, _UP | {VMState.STOPPING}):
         return reason
     if is_meant_to_stop(vm):
@@ -112,10 +114,11 @@ def begin_maintenance(request: Request) -> Change | str:
         return f"its maintenance attribute is set in several places or under a rule: {ids}"
     if vm.maintenance:
         return f"{vm.id} is already in maintenance mode"
-    undo = Step(
-        resource_commands.restore_maintenance(vm.id, vm.own_maintenance), Outcome.OUT_OF_MAINTENANCE
+    undo = ChangeStep(
+        resource_commands.restore_maintenance(vm.id, vm.own_maintenance),
+        ExpectedState.OUT_OF_MAINTENANCE,
     )
-    begin = Step(resource_commands.set_maintenance(vm.id), Outcome.IN_MAINTENANCE)
+    begin = ChangeStep(resource_commands.set_maintenance(vm.id), ExpectedState.IN_MAINTENANCE)
     return request.change_vm(begin, undo=undo)
 
 
@@ -126,8 +129,12 @@ def end_maintenance(request: Request) -> Change | str:
         return f"{vm.id} is not in maintenance mode"
     if vm.own_maintenance is None:
         return f"{vm.id} inherits maintenance mode from its group or the defaults. End it there"
-    end = Step(resource_commands.restore_maintenance(vm.id, None), Outcome.OUT_OF_MAINTENANCE)
-    undo = Step(restore_meta(vm.id, MAINTENANCE, vm.own_maintenance), Outcome.IN_MAINTENANCE)
+    end = ChangeStep(
+        resource_commands.restore_maintenance(vm.id, None), ExpectedState.OUT_OF_MAINTENANCE
+    )
+    undo = ChangeStep(
+        restore_meta(vm.id, MAINTENANCE, vm.own_maintenance), ExpectedState.IN_MAINTENANCE
+    )
     return request.change_vm(end, undo=undo)
 
 
@@ -136,8 +143,8 @@ def unmanage(request: Request) -> Change | str:
     vm = request.vm
     if not vm.managed:
         return f"{vm.id} is already unmanaged"
-    begin = Step(resource_commands.set_meta(vm.id, MANAGED, "false"), Outcome.UNMANAGED)
-    undo = Step(restore_meta(vm.id, MANAGED, vm.own_managed), Outcome.MANAGED)
+    begin = ChangeStep(resource_commands.set_meta(vm.id, MANAGED, "false"), ExpectedState.UNMANAGED)
+    undo = ChangeStep(restore_meta(vm.id, MANAGED, vm.own_managed), ExpectedState.MANAGED)
     return request.change_vm(begin, undo=undo)
 
 
@@ -148,20 +155,20 @@ def manage(request: Request) -> Change | str:
         return f"{vm.id} is already managed"
     if vm.own_managed is None:
         return f"{vm.id} does not have is-managed=false set on it"
-    undo = Step(restore_meta(vm.id, MANAGED, vm.own_managed), Outcome.UNMANAGED)
+    undo = ChangeStep(restore_meta(vm.id, MANAGED, vm.own_managed), ExpectedState.UNMANAGED)
     return request.change_vm(
-        Step(resource_commands.delete_meta(vm.id, MANAGED), Outcome.MANAGED), undo=undo
+        ChangeStep(resource_commands.delete_meta(vm.id, MANAGED), ExpectedState.MANAGED), undo=undo
     )
 
 
-def stop_step(vm: VM) -> Step:
+def stop_step(vm: VM) -> ChangeStep:
     """Return the step that sets `target-role=Stopped`."""
-    return Step(resource_commands.set_meta(vm.id, ROLE, "Stopped"), Outcome.STOPPED)
+    return ChangeStep(resource_commands.set_meta(vm.id, ROLE, "Stopped"), ExpectedState.STOPPED)
 
 
-def start_step(vm: VM) -> Step:
+def start_step(vm: VM) -> ChangeStep:
     """Return the step that restores the VM's present `target-role` after `stop_step`."""
-    return Step(restore_meta(vm.id, ROLE, vm.own_target_role), Outcome.RUNNING)
+    return ChangeStep(restore_meta(vm.id, ROLE, vm.own_target_role), ExpectedState.RUNNING)
 
 
 def _why_not_stoppable(request: Request, states: frozenset[VMState] = _UP) -> str | None:

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from backends.analysis.stops import stopped_guests
 from backends.model.plan import Action
 from backends.operations.workflows.evacuation.pins import Pins, list_displaced, list_movable
-from backends.operations.workflows.evacuation.plan import EvacuationPlan, EvacuationWay, Outcome
+from backends.operations.workflows.evacuation.plan import Departure, EvacuationPlan, EvacuationWay
 from backends.operations.workflows.move.planner import list_arrivals
 
 _WAY = EvacuationWay.VM_BY_VM
@@ -77,7 +77,7 @@ def is_gentler(plan: EvacuationPlan, than: EvacuationPlan) -> bool:
         return False  # These moves need pins that cannot be set.
     if not {*plan.interrupted(_WAY)} <= {*than.interrupted(_WAY)}:
         return False
-    if not {*plan.having(_WAY, Outcome.STAY)} <= {*than.having(_WAY, Outcome.STAY)}:
+    if not {*plan.having(_WAY, Departure.STAY)} <= {*than.having(_WAY, Departure.STAY)}:
         return False
     if len(plan.misfits) > len(than.misfits):
         return False

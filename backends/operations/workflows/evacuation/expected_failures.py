@@ -16,10 +16,10 @@ from backends.model.findings import Report
 from backends.model.plan import Action, ActionKind, Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.operations.workflows.evacuation.plan import (
+    Departure,
     EvacuatedVM,
     EvacuationPlan,
     EvacuationWay,
-    Outcome,
     with_risks,
 )
 
@@ -69,7 +69,7 @@ def _adjust_start(cluster: Cluster, node: str, leaving: EvacuatedVM, report: Rep
     """Change a VM's planned outcome from a restart elsewhere to a stop, if the doctor expects its
     start to fail on every other node."""
     if (
-        leaving.by_standby is not Outcome.REBOOT
+        leaving.by_standby is not Departure.REBOOT
         or leaving.is_elsewhere
         or not leaving.standby_target
     ):
@@ -80,7 +80,7 @@ def _adjust_start(cluster: Cluster, node: str, leaving: EvacuatedVM, report: Rep
     if not all(faults):
         return leaving
     why = f"no other node can start it ({in_words(faults[0][0])})"
-    return replace(leaving, by_standby=Outcome.STOP, standby_target=None, why=why)
+    return replace(leaving, by_standby=Departure.STOP, standby_target=None, why=why)
 
 
 def _adjust_standby(
@@ -90,13 +90,13 @@ def _adjust_standby(
     action = Action(ActionKind.MIGRATE, leaving.vm, node, leaving.standby_target)
     if why := why_data_is_lost(report, action):
         return replace(
-            leaving, by_standby=Outcome.STAY, standby_target=None, why=why, loses_data=True
+            leaving, by_standby=Departure.STAY, standby_target=None, why=why, loses_data=True
         )
     vm = cluster.vm(leaving.vm)
-    is_restarted = leaving.by_standby is Outcome.REBOOT and not leaving.is_elsewhere
+    is_restarted = leaving.by_standby is Departure.REBOOT and not leaving.is_elsewhere
     if is_restarted and vm is not None and vm.live_migration.possible is False:
         return replace(leaving, why=why_not_live(vm, action, report) or leaving.why)
-    if leaving.by_standby is not Outcome.LIVE or leaving.standby_target is None:
+    if leaving.by_standby is not Departure.LIVE or leaving.standby_target is None:
         return leaving
     verdict = _find_failing_verdict(cluster, leaving, node, leaving.standby_target, report)
     if verdict is None:
@@ -104,7 +104,7 @@ def _adjust_standby(
     rebooted = verdict.kind is VerdictKind.REBOOT
     return replace(
         leaving,
-        by_standby=Outcome.REBOOT if rebooted else Outcome.STAY,
+        by_standby=Departure.REBOOT if rebooted else Departure.STAY,
         standby_target=leaving.standby_target if rebooted else None,
         why=verdict.reasons[0],
     )

@@ -50,7 +50,7 @@ class EvacuationWay(StrEnum):
     """All at once, in the order that Pacemaker chooses."""
 
 
-class Outcome(StrEnum):
+class Departure(StrEnum):
     """What an evacuation does to one VM."""
 
     LIVE = "moves live"
@@ -64,7 +64,7 @@ class EvacuatedVM(Struct, frozen=True):
     stops what the VM depends on."""
 
     vm: str
-    by_standby: Outcome
+    by_standby: Departure
     """What a standby would do to it."""
     standby_target: str | None = None
     """Where a standby would send it."""
@@ -102,22 +102,22 @@ class EvacuatedVM(Struct, frozen=True):
     @property
     def awaits_standby(self) -> bool:
         """Whether it has no move of its own, but the standby migrates it live."""
-        return self.target is None and self.by_standby is Outcome.LIVE
+        return self.target is None and self.by_standby is Departure.LIVE
 
     @property
     def why_left_behind(self) -> str:
         """Why it stays if the node is not put into standby."""
         return self.why or "it can only leave with the standby"
 
-    def fate(self, way: EvacuationWay) -> Outcome:
+    def fate(self, way: EvacuationWay) -> Departure:
         """Return what happens to the VM in this way of evacuating."""
         moved = way is EvacuationWay.VM_BY_VM and self.target is not None
-        return Outcome.LIVE if moved and not self.stops_after_move else self.by_standby
+        return Departure.LIVE if moved and not self.stops_after_move else self.by_standby
 
     def migrates(self, way: EvacuationWay) -> bool:
         """Return whether the VM leaves the node live, whatever happens to it afterwards."""
         moved = way is EvacuationWay.VM_BY_VM and self.target is not None
-        return moved or self.by_standby is Outcome.LIVE
+        return moved or self.by_standby is Departure.LIVE
 
     def goes_to(self, way: EvacuationWay) -> str | None:
         """Return the VM's new node in this way of evacuating; `None` if it stays or stops."""
@@ -199,25 +199,25 @@ class EvacuationPlan(Struct, frozen=True):
             shutdown_warnings((e.vm, e.shutdown_limit_s) for e in self.vms if e.vm in ends)
         )
 
-    def having(self, way: EvacuationWay, *fates: Outcome) -> tuple[str, ...]:
+    def having(self, way: EvacuationWay, *fates: Departure) -> tuple[str, ...]:
         """Return the VMs with one of these outcomes."""
         return tuple(leaving.vm for leaving in self.vms if leaving.fate(way) in fates)
 
     def interrupted(self, way: EvacuationWay) -> tuple[str, ...]:
         """Return the VMs whose guests this way of evacuating would stop or restart."""
-        return self.having(way, Outcome.REBOOT, Outcome.STOP)
+        return self.having(way, Departure.REBOOT, Departure.STOP)
 
     def list_advice(self, way: EvacuationWay) -> tuple[str, ...]:
         """Return the steps that would spare the guests that no other node can run."""
         by_advice: dict[str, list[str]] = {}
         for each in self.vms:
-            if each.advice and each.fate(way) is Outcome.STOP:
+            if each.advice and each.fate(way) is Departure.STOP:
                 by_advice.setdefault(each.advice, []).append(each.vm)
         return tuple(f"{some_of(vms)} {advice}" for advice, vms in by_advice.items())
 
     def forbidding_standby(self, way: EvacuationWay) -> tuple[EvacuatedVM, ...]:
         """Return the VMs that have to stay, and that a standby would move or harm."""
-        staying = (each for each in self.vms if each.fate(way) is Outcome.STAY)
+        staying = (each for each in self.vms if each.fate(way) is Departure.STAY)
         return tuple(
             e for e in staying if e.loses_data or e.loses_storage or e.is_left_out or e.overfills
         )
@@ -419,14 +419,14 @@ def _plan_vm(
     standby_target, loses_storage, advice = None, False, None
     is_elsewhere = node not in (vm.node, *vm.nodes)
     if action is None:
-        fate, why = Outcome.STAY, _why_left_in_place(vm)
+        fate, why = Departure.STAY, _why_left_in_place(vm)
     elif immovable_text(vm) and not is_elsewhere and not action.is_blocked:
         # No consent is offered. The guest would be killed, and the node still not be empty.
-        fate, why, loses_storage = Outcome.STAY, action.reason or _why_left_in_place(vm), True
+        fate, why, loses_storage = Departure.STAY, action.reason or _why_left_in_place(vm), True
     elif (failure := why_migration_fails(cluster, action)) is not None:
         fate, why = _predict_failed_migration(vm, failure)
     elif action.kind is ActionKind.STOP:
-        fate, why = Outcome.STOP, _why_stopped(cluster, vm, node, action)
+        fate, why = Departure.STOP, _why_stopped(cluster, vm, node, action)
         advice = None if is_elsewhere else advise_on_barriers(cluster, vm, node)
     else:
         fate = _classify_action(action)
@@ -442,7 +442,7 @@ def _plan_vm(
         by_standby=fate,
         standby_target=standby_target,
         target=target,
-        why=None if fate is Outcome.LIVE else why,
+        why=None if fate is Departure.LIVE else why,
         advice=advice,
         shutdown_limit_s=vm.shutdown_limit_s,
         clears=() if target is None else plan_clearing(cluster, vm, target, is_evacuated=True),
@@ -460,12 +460,12 @@ def _why_left_in_place(vm: VM) -> str:
     return "Pacemaker would leave it there"
 
 
-def _predict_failed_migration(vm: VM, failure: str) -> tuple[Outcome, str]:
+def _predict_failed_migration(vm: VM, failure: str) -> tuple[Departure, str]:
     """Return what becomes of a VM whose migration is expected to fail, and the explanation."""
     if vm.migrate_to_on_fail == "block":
         why = f"its migration would fail and leave it blocked on this node: {failure}"
-        return Outcome.STAY, why
-    return Outcome.REBOOT, f"its migration would fail: {failure}"
+        return Departure.STAY, why
+    return Departure.REBOOT, f"its migration would fail: {failure}"
 
 
 def _why_stopped(cluster: Cluster, vm: VM, node: str, stop: Action) -> str:
@@ -474,8 +474,8 @@ def _why_stopped(cluster: Cluster, vm: VM, node: str, stop: Action) -> str:
     return barriers or stop.reason or "no node can run it"
 
 
-def _classify_action(action: Action) -> Outcome:
+def _classify_action(action: Action) -> Departure:
     """Return the outcome for a VM of a scheduler's action other than a stop."""
     if action.kind is ActionKind.MIGRATE:
-        return Outcome.LIVE
-    return Outcome.REBOOT if action.kind in INTERRUPTING else Outcome.STAY
+        return Departure.LIVE
+    return Departure.REBOOT if action.kind in INTERRUPTING else Departure.STAY

@@ -37,10 +37,10 @@ from backends.operations.workflows.evacuation.expected_failures import (
 from backends.operations.workflows.evacuation.goal import EmptyNode
 from backends.operations.workflows.evacuation.pins import Pins, list_displaced, plan_pins
 from backends.operations.workflows.evacuation.plan import (
+    Departure,
     EvacuatedVM,
     EvacuationPlan,
     EvacuationWay,
-    Outcome,
     list_vms_on,
     make_evacuation_plan,
     with_misfits,
@@ -271,7 +271,7 @@ async def _leave_behind(
         return replace(
             leaving,
             target=None,
-            by_standby=Outcome.STAY,
+            by_standby=Departure.STAY,
             standby_target=None,
             why=reasons[leaving.vm],
             is_left_out=leaving.vm in staying and not leaving.overfills,

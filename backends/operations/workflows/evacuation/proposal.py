@@ -49,9 +49,9 @@ from backends.operations.workflows.evacuation.abandoned import (
     revert_left_behind,
 )
 from backends.operations.workflows.evacuation.plan import (
+    Departure,
     EvacuationPlan,
     EvacuationWay,
-    Outcome,
     describe_strays,
     list_vms_on,
 )
@@ -65,7 +65,7 @@ from backends.operations.workflows.evacuation.result import describe_remaining, 
 from backends.operations.workflows.evacuation.run import Evacuation, finish_evacuation
 from backends.operations.workflows.move.queue import MoveQueue
 
-_FATES = {Outcome.REBOOT: Fate.RESTARTS, Outcome.STOP: Fate.STOPS, Outcome.STAY: Fate.STAYS}
+_FATES = {Departure.REBOOT: Fate.RESTARTS, Departure.STOP: Fate.STOPS, Departure.STAY: Fate.STAYS}
 
 
 async def propose_evacuation(
@@ -277,27 +277,27 @@ def _list_rows(
         outcome, target = each.fate(way), each.goes_to(way)
         if each.awaits_standby and way is EvacuationWay.VM_BY_VM and not is_whole:
             yield Row(each.vm, Fate.STAYS, plan.node, why=each.why_left_behind)
-        if outcome is Outcome.LIVE:
+        if outcome is Departure.LIVE:
             continue
         if not is_whole and (each.is_elsewhere or each.migrates(way)):
             continue  # Only the standby would stop it.
         source = require_vm(cluster, each.vm).node if each.is_elsewhere else plan.node
         row = Row(each.vm, _FATES[outcome], source, target, each.why or "")
-        if outcome is Outcome.STAY:
+        if outcome is Departure.STAY:
             yield replace(row, fate=Fate.NO_ROOM if each.overfills else Fate.STAYS, target=None)
         elif each.migrates(way):
-            target = None if outcome is Outcome.STOP else target
+            target = None if outcome is Departure.STOP else target
             yield replace(row, target=target, why=f"after it has moved live, because {row.why}")
         elif is_whole:
             yield row
         else:
             would = f"restart it on {target or 'another node'}"
-            if outcome is Outcome.STOP:
+            if outcome is Departure.STOP:
                 would = "stop it"
             elif each.is_harmed_live:
                 would = "migrate it live anyway, so do not set that by hand"
             why = f"{row.why}; standby would {would}"
-            yield Row(each.vm, Fate.STAYS, source, why=why, is_fixable=outcome is Outcome.REBOOT)
+            yield Row(each.vm, Fate.STAYS, source, why=why, is_fixable=outcome is Departure.REBOOT)
 
 
 def _list_effects(
@@ -328,7 +328,7 @@ def _describe_method(plan: EvacuationPlan, way: EvacuationWay) -> str:
     if way is EvacuationWay.STANDBY:
         return "Pacemaker moves all VMs at once"
     if not plan.moves:
-        is_any_live = any(each.fate(way) is Outcome.LIVE for each in plan.vms)
+        is_any_live = any(each.fate(way) is Departure.LIVE for each in plan.vms)
         return "standby will move them" if is_any_live else "none can move live"
     can_share = sum(not each.alone for each in plan.vms if each.target)
     limit = find_limit(plan.cluster, plan.at_once)

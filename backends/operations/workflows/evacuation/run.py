@@ -26,10 +26,10 @@ from backends.operations.workflows.evacuation.cleanup import (
 from backends.operations.workflows.evacuation.latecomers import find_latecomers
 from backends.operations.workflows.evacuation.pins import find_pins, remove_pins, set_pins
 from backends.operations.workflows.evacuation.plan import (
+    Departure,
     EvacuatedVM,
     EvacuationPlan,
     EvacuationWay,
-    Outcome,
     list_vms_on,
 )
 from backends.operations.workflows.evacuation.preconditions import why_cannot_evacuate
@@ -134,7 +134,7 @@ class Evacuation:
         if not unconfirmed:
             return list(plan.forbidding_standby(way))
         spared = [each for each in plan.vms if each.vm in unconfirmed]
-        unmoved = [each for each in plan.vms if each.fate(way) is Outcome.STAY]
+        unmoved = [each for each in plan.vms if each.fate(way) is Departure.STAY]
         return spared + unmoved + [each for each in plan.vms if each.awaits_standby]
 
     async def _carry_out(self, run: Run, intent: EvacuationIntent) -> None:

@@ -12,7 +12,7 @@ from backends.analysis.states import node_state_text
 from backends.journal.format import read
 from backends.journal.intents import ChangeIntent, RebootIntent
 from backends.journal.store import Journal, JournalEntry, Note, recognizes
-from backends.model.change import Change, ChangeKind, Step
+from backends.model.change import Change, ChangeKind, ChangeStep
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused
 from backends.model.reboot import RollingReboot
@@ -105,7 +105,7 @@ def find_left_off(journal: Journal, cluster: Cluster) -> tuple[str, ...]:
     return ()
 
 
-def find_start_steps(journal: Journal, cluster: Cluster, name: str) -> tuple[Step, ...]:
+def find_start_steps(journal: Journal, cluster: Cluster, name: str) -> tuple[ChangeStep, ...]:
     """Return the steps that revert the stop of this resource, from the journal if it has them."""
     for intent in journal.finished(cluster):
         if isinstance(intent, ChangeIntent) and (intent.kind, intent.vm) == (ChangeKind.STOP, name):

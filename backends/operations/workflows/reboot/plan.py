@@ -13,8 +13,7 @@ from backends.analysis.moves.batches import move_commands, with_history_cleared
 from backends.analysis.moves.homes import Homes, Stay, find_held, find_unaided
 from backends.analysis.moves.placement import sort_largest_first
 from backends.doctor.advice import describe_harm, find_harm, restart_harmed
-from backends.model.change import Change, ChangeKind, Step
-from backends.model.change import Outcome as Reached
+from backends.model.change import Change, ChangeKind, ChangeStep, ExpectedState
 from backends.model.cluster import VM, Cluster
 from backends.model.commands import constraint_commands, node_commands, power_commands
 from backends.model.findings import Report
@@ -25,9 +24,9 @@ from backends.model.replace import replace
 from backends.model.update import name_log, start_update
 from backends.operations.workflows.change.vms import start_step, stop_step
 from backends.operations.workflows.evacuation.plan import (
+    Departure,
     EvacuationPlan,
     EvacuationWay,
-    Outcome,
 )
 from backends.operations.workflows.reboot.connection import list_connection_commands
 
@@ -131,9 +130,9 @@ def why_left_out(plan: EvacuationPlan, restarted: Collection[str]) -> str | None
     be restarted without consent. Return `None` if the node can be emptied."""
     for each in plan.vms:
         fate = each.fate(WAY)
-        if fate is Outcome.STAY:
+        if fate is Departure.STAY:
             return f"{each.vm} stays there ({each.why})"
-        if fate is not Outcome.LIVE and each.vm not in restarted:
+        if fate is not Departure.LIVE and each.vm not in restarted:
             what = "would stop after its migration" if each.migrates(WAY) else "cannot migrate live"
             return f"{each.vm} {what}: {each.why}"
     for load in plan.loads(WAY):
@@ -256,7 +255,7 @@ def list_return_commands(
     cluster: Cluster,
     node: str,
     away: Homes,
-    shut_down: Mapping[str, Sequence[Step]],
+    shut_down: Mapping[str, Sequence[ChangeStep]],
     restarted: Collection[str],
 ) -> Iterator[Command]:
     """Yield the commands that bring the VMs back after a node's reboot, and delete its
@@ -278,15 +277,15 @@ def split_returns(homes: Homes, node: str) -> tuple[dict[str, str], dict[str, st
     return own, {vm: home for vm, home in homes.items() if home != node}
 
 
-def plan_start_on(cluster: Cluster, vm: str, node: str, undo: Sequence[Step]) -> Change:
+def plan_start_on(cluster: Cluster, vm: str, node: str, undo: Sequence[ChangeStep]) -> Change:
     """Return the change that starts a VM on this node, unless its own constraints choose one.
     `undo`: the steps that revert its shutdown."""
     known = cluster.vm(vm)
     if known and (list_preferences(cluster, known) or find_ban(cluster, known, node)):
         return Change(ChangeKind.START, tuple(undo), vm=vm)
     steps = (
-        Step(constraint_commands.move_together({vm: node}), Reached.STOPPED),
+        ChangeStep(constraint_commands.move_together({vm: node}), ExpectedState.STOPPED),
         *undo,
-        Step(constraint_commands.clear_move(vm, node), Reached.RUNNING),
+        ChangeStep(constraint_commands.clear_move(vm, node), ExpectedState.RUNNING),
     )
     return Change(ChangeKind.START, steps, vm=vm, node=node)

@@ -25,8 +25,8 @@ from backends.operations.checks.safeguards import can_protect
 from backends.operations.sending.marks import new_mark
 from backends.operations.states import require_node
 from backends.operations.workflows.evacuation.plan import (
+    Departure,
     EvacuationPlan,
-    Outcome,
     describe_strays,
     list_vms_on,
 )
@@ -196,7 +196,7 @@ class _TurnPlanner:
         if undecided := tuple(vm for vm in stopped if vm not in decided):
             self._undecided[node] = undecided
         still_open = without_vms(evacuation, decided)
-        self._stranded += still_open.having(WAY, Outcome.STOP)
+        self._stranded += still_open.having(WAY, Departure.STOP)
         self._advice += still_open.list_advice(WAY)
 
         rest = without_vms(evacuation, [vm for vm in stopped if vm in reboot.shut_down])

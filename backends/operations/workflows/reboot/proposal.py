@@ -39,7 +39,7 @@ from backends.operations.sending.run import Run
 from backends.operations.states import require_vm
 from backends.operations.workflows.change.run import make_change
 from backends.operations.workflows.evacuation.abandoned import find_left_behind
-from backends.operations.workflows.evacuation.plan import Outcome
+from backends.operations.workflows.evacuation.plan import Departure
 from backends.operations.workflows.reboot.journal import (
     GO_ON,
     Mark,
@@ -391,7 +391,7 @@ def _make_briefing(cluster: Cluster, plan: RollingRebootPlan) -> Briefing:
         warnings += turn.evacuation.warnings
         warnings += _warn_of_way_back(cluster, turn, plan.reboot)
         for each in turn.evacuation.vms:
-            if each.fate(WAY) is Outcome.LIVE:
+            if each.fate(WAY) is Departure.LIVE:
                 is_one_way = each.vm in (*turn.way_back.staying, *turn.way_back.restarted)
                 back = "" if is_one_way else ", and back"
                 steps.append(f"{turn.node}: {each.vm} moves live → {each.goes_to(WAY)}{back}")

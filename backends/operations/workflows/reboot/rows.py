@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator, Mapping
 from backends.model.cluster import Cluster
 from backends.model.overview import Fate, NodeRow, Row
 from backends.model.replace import replace
-from backends.operations.workflows.evacuation.plan import EvacuationPlan, Outcome
+from backends.operations.workflows.evacuation.plan import Departure, EvacuationPlan
 from backends.operations.workflows.reboot.plan import WAY, RollingRebootPlan
 
 _TWICE = "and again when it returns"
@@ -31,10 +31,10 @@ def list_downtimes(plan: RollingRebootPlan) -> Iterator[Row]:
         for each in turn.evacuation.vms:
             fate, target = each.fate(WAY), each.goes_to(WAY)
             returns_cold = each.vm in turn.way_back.restarted
-            if fate is Outcome.LIVE:
+            if fate is Departure.LIVE:
                 if returns_cold:
                     yield Row(each.vm, Fate.RESTARTS, target, turn.node, "when it returns")
-            elif fate is Outcome.STOP or target is None:
+            elif fate is Departure.STOP or target is None:
                 yield _make_shutdown_row(each.vm, turn.node)
             elif each.is_harmed_live and not returns_cold:
                 yield Row(each.vm, Fate.RESTARTS, turn.node, target, each.why or "")
@@ -49,8 +49,8 @@ def list_staying(
     too, so that the choice can be changed."""
     for each in plan.vms:
         fate, source = each.fate(WAY), None if each.is_elsewhere else plan.node
-        row = Row(each.vm, Fate.STAYS, source, is_fixable=fate is Outcome.REBOOT)
-        if fate is Outcome.STAY or (fate is not Outcome.LIVE and each.vm not in restarted):
+        row = Row(each.vm, Fate.STAYS, source, is_fixable=fate is Departure.REBOOT)
+        if fate is Departure.STAY or (fate is not Departure.LIVE and each.vm not in restarted):
             yield replace(row, why=each.why or "")
         elif each.overfills:
             yield replace(row, fate=Fate.NO_ROOM, why=f"no room on {each.goes_to(WAY)}")

@@ -20,7 +20,7 @@ from backends.operations.workflows.power.deadline.domain_states import (
     Sight,
     read_domain_states,
 )
-from backends.operations.workflows.power.deadline.outcome import Outcome
+from backends.operations.workflows.power.deadline.outcome import ShutdownResult
 from backends.operations.workflows.power.deadline.proposal import propose_in_time
 from backends.operations.workflows.power.shutdown.node_survey import DLM
 from backends.operations.workflows.power.shutdown.options import Depth, ShutdownOptions
@@ -33,7 +33,7 @@ from support.workflow_helpers import confirm_and_run, written
 
 async def shut_down(context, depth=Depth.PACEMAKER):
     """Give the guests 40 s, and return the outcome."""
-    outcome = Outcome()
+    outcome = ShutdownResult()
     proposal = await propose_in_time(context, ShutdownOptions(depth, within_s=60), outcome)
     try:
         await confirm_and_run(proposal)
@@ -284,7 +284,7 @@ async def test_order_that_stops_a_vm_without_libvirt_fences_no_node(backend, con
 async def test_plan_that_hangs_takes_little_time_from_the_guests(backend, context):
     backend.configuration = lambda: asyncio.sleep(60)
     began = time.monotonic()
-    await propose_in_time(context, ShutdownOptions(within_s=60, began=began), Outcome())
+    await propose_in_time(context, ShutdownOptions(within_s=60, began=began), ShutdownResult())
     assert time.monotonic() - began < 5
 
 

@@ -11,7 +11,7 @@ from backends.model.power import SHUTDOWN_RUN
 from backends.model.replace import replace
 from backends.model.shutdown import NodeMark, Shutdown, Stamp
 from backends.operations.checks.census import DOMAINS
-from backends.operations.workflows.power.deadline.outcome import Outcome
+from backends.operations.workflows.power.deadline.outcome import ShutdownResult
 from backends.operations.workflows.power.deadline.proposal import propose_in_time
 from backends.operations.workflows.power.shutdown.options import Depth, ShutdownOptions
 from backends.operations.workflows.power.start import at_boot
@@ -29,7 +29,7 @@ both_ways = pytest.mark.parametrize("is_at_boot", [False, True])
 @pytest.fixture(autouse=True)
 async def shut_down(backend, context):
     options = ShutdownOptions(Depth.PACEMAKER, within_s=120)
-    await confirm_and_run(await propose_in_time(context, options, Outcome()))
+    await confirm_and_run(await propose_in_time(context, options, ShutdownResult()))
     await backend.advance(5)
 
 

@@ -8,7 +8,7 @@ from backends.model.text import all_of
 
 
 @dataclass
-class Outcome:
+class ShutdownResult:
     """The result of the shutdown. The run fills it in as it goes, so that it is also known after an
     interruption."""
 

@@ -8,7 +8,7 @@ from backends.model.text import span_text
 from backends.operations.planning.proposal import Context, Level, Proposal, Remark
 from backends.operations.sending.run import Run
 from backends.operations.workflows.power.deadline.clock import Clock, attempt
-from backends.operations.workflows.power.deadline.outcome import Outcome
+from backends.operations.workflows.power.deadline.outcome import ShutdownResult
 from backends.operations.workflows.power.deadline.run import TimedShutdown
 from backends.operations.workflows.power.shutdown.options import ShutdownOptions
 from backends.operations.workflows.power.shutdown.plan import ShutdownPlan
@@ -20,7 +20,7 @@ _ATTENDED_PLAN_S = 20.0
 
 
 async def propose_in_time(
-    context: Context, options: ShutdownOptions, outcome: Outcome
+    context: Context, options: ShutdownOptions, outcome: ShutdownResult
 ) -> Proposal[ShutdownPlan]:
     """Propose a shutdown with a deadline. If planning fails or takes too long, the proposal has no
     details, but still runs. Its run writes the result into `outcome`."""

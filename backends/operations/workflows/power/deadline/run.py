@@ -28,7 +28,7 @@ from backends.operations.workflows.power.deadline import policy
 from backends.operations.workflows.power.deadline.clock import Clock, attempt
 from backends.operations.workflows.power.deadline.guest_stopper import GuestStopper
 from backends.operations.workflows.power.deadline.leases import leave_lockspaces
-from backends.operations.workflows.power.deadline.outcome import Outcome
+from backends.operations.workflows.power.deadline.outcome import ShutdownResult
 from backends.operations.workflows.power.deadline.protection import (
     list_failure_probes,
     list_spent_records,
@@ -46,7 +46,9 @@ _LEAST_S = 1.0
 class TimedShutdown:
     """One run of a shutdown with a deadline."""
 
-    def __init__(self, run: Run, options: ShutdownOptions, clock: Clock, outcome: Outcome) -> None:
+    def __init__(
+        self, run: Run, options: ShutdownOptions, clock: Clock, outcome: ShutdownResult
+    ) -> None:
         self._run, self._options, self._clock, self._outcome = run, options, clock, outcome
         self._until = options.depth.name.lower()
         self._guests = GuestStopper(run, clock, self._until)
