@@ -87,7 +87,7 @@ test-system: BIN = .venv-$(BUNDLED)/bin
 test-system:
 	$(PYTEST) --prepare -m 'not variant' tests/system
 
-# The suites of the lab, as arguments of pytest. docs/development/testing.md says what each is for.
+# The suites of the lab, as arguments of pytest. docs/development/lab.md says what each is for.
 SUITES  := usual short variants days comparison upgrade incidents losses guests fleet stacks scheduler pythons dist
 SUITE   ?= usual
 CLUSTER := tests/cluster tests/contract

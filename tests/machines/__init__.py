@@ -1,1 +1,1 @@
-"""Two emulated machines with systemd and shared storage: see docs/development/testing.md."""
+"""Two emulated machines with systemd and shared storage: see docs/development/lab.md."""

@@ -68,7 +68,7 @@ def _list_commits(since: str) -> tuple[str, ...]:
 
 def _run(name: str, ledger: Ledger, pacemakers: Path | None) -> None:
     if pacemakers is None and "{pacemakers}" in SUITES[name]:
-        print(f"{name} needs PACEMAKERS=, see docs/development/testing.md")
+        print(f"{name} needs PACEMAKERS=, see docs/development/releases.md")
         return
     command = ["make", *(word.format(pacemakers=pacemakers) for word in shlex.split(SUITES[name]))]
     environment = {**os.environ, VARIABLE: msgspec.json.encode(ledger).decode()}

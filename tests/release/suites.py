@@ -1,6 +1,6 @@
 """The entries of a release run, as arguments of make.
 
-docs/development/testing.md says what change calls for each entry of the second list.
+docs/development/releases.md says what change calls for each entry of the second list.
 """
 
 import re

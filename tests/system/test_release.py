@@ -39,8 +39,8 @@ def test_each_suite_of_the_lab_runs_in_ci_or_before_a_release():
 
 
 def test_the_manual_says_what_calls_for_each_entry_of_the_second_list():
-    manual = (ROOT / "docs/development/testing.md").read_text()
-    section = manual.partition("### The second list")[2].partition("\n#")[0]
+    manual = (ROOT / "docs/development/releases.md").read_text()
+    section = manual.partition("## The second list")[2].partition("\n#")[0]
     assert re.findall(r"^\| `(\S+)`", section, re.M) == list(list_occasional(0))
 
 
