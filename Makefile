@@ -25,12 +25,13 @@ BUNDLED := $(shell sed -n 's/^PYTHON = "\(.*\)"/\1/p' packaging/toolchain.py)
 # Compiled once, as where pip has installed it, and not at each start.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help demo test test-simulation test-system test-lab test-search test-release prepare check format lab lab-down machines test-machines record bench screenshots man dist pythons bundled-python update clean
+.PHONY: help demo test test-simulation test-pacemaker test-system test-lab test-search test-release prepare check format lab lab-down machines test-machines record bench screenshots man dist pythons bundled-python update clean
 
 help:
 	@echo 'make demo         the board on a simulated cluster'
 	@echo 'make test         the quick tests; THOROUGH=1: all that need no cluster and no root'
 	@echo 'make test-simulation  every operation, disturbed at every moment; SEEDS=1-1000, REPLAY='
+	@echo 'make test-pacemaker  the system tests that need only pacemaker-cli-utils, and no root'
 	@echo 'make test-system  the tests with sshd, terminals and the tools of Pacemaker (root)'
 	@echo 'make test-lab     the tests on a real cluster made of namespaces (root);'
 	@echo '                  SUITE= one of: $(SUITES); SHARE=2/5;'
@@ -81,6 +82,17 @@ PYTEST = $(BIN)/pytest -n $(JOBS) --dist loadfile --no-loadscope-reorder --durat
 test-simulation: $(STAMP)
 	@PYTHONPATH=tests $(BIN)/python -m simulation --jobs $$(nproc) \
 	  $(if $(SEEDS),--seeds $(SEEDS)) $(if $(REPLAY),--replay '$(REPLAY)') $(SIMULATION)
+
+# Every test in these places runs, unless it is marked `lab` or `root`. So a new test that needs more
+# than Pacemaker's tools fails here until it has such a mark. Debian has the tools in /usr/sbin.
+PACEMAKER_TESTS := pacemaker history doctor/test_on_fail.py
+test-pacemaker: JOBS = $(shell nproc)
+test-pacemaker: export PATH := $(PATH):/usr/sbin
+test-pacemaker: $(STAMP)
+	@command -v crm_simulate >/dev/null || \
+	  { echo 'vmferry: crm_simulate is missing: as root, apt-get install pacemaker-cli-utils' >&2; exit 1; }
+	$(BIN)/pytest -n $(JOBS) --maxprocesses 8 --dist worksteal --fail-on-skip \
+	  -m 'not lab and not root' $(addprefix tests/system/,$(PACEMAKER_TESTS))
 
 # Terminals and SSH depend most on Python's version, so these run on the one that most users have.
 test-system: BIN = .venv-$(BUNDLED)/bin

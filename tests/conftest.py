@@ -70,3 +70,28 @@ def pytest_configure() -> None:
         signal.signal(signal.SIGINT, signal.default_int_handler)
     if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:
         signal.signal(signal.SIGHUP, lambda *_: None)  # ignored here, and as usual in all it begins
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption(
+        "--fail-on-skip", action="store_true", help="fail if a test or a module is skipped"
+    )
+
+
+def pytest_sessionfinish(session: pytest.Session) -> None:
+    if _has_forbidden_skips(session.config):
+        session.exitstatus = session.exitstatus or pytest.ExitCode.TESTS_FAILED
+
+
+def pytest_terminal_summary(
+    terminalreporter: pytest.TerminalReporter, config: pytest.Config
+) -> None:
+    if _has_forbidden_skips(config):
+        terminalreporter.write_line("This run has failed, because it may skip no test.", red=True)
+
+
+def _has_forbidden_skips(config: pytest.Config) -> bool:
+    if not config.getoption("fail_on_skip"):
+        return False
+    reporter = config.pluginmanager.get_plugin("terminalreporter")
+    return reporter is not None and bool(reporter.stats.get("skipped"))

@@ -24,6 +24,21 @@ jobs:
       - run: make check
       - run: make test THOROUGH=1
 
+  pacemaker:
+    runs-on: ubuntu-24.04
+    container:
+      image: debian:12
+      options: --init
+    timeout-minutes: 30
+    steps:
+      - run: >
+          apt-get update && apt-get install -y --no-install-recommends
+          ca-certificates git make pacemaker-cli-utils python3-venv
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: make test-pacemaker
+
   pythons:
     strategy:
       fail-fast: false

@@ -85,7 +85,6 @@ def context(text: bytes) -> CheckContext:
     return make(vms=[(vm(), parse_configuration(text).resources["web1"])])
 
 
-@pytest.mark.lab
 def test_a_fix_keeps_all_that_a_template_has_set(tmp_path: Path) -> None:
     """An operation of the VM's own takes the place of the template's as a whole."""
     file = tmp_path / "cib.xml"

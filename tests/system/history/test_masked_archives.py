@@ -24,7 +24,7 @@ from support.cli.fixtures import Ended
 from support.paths import TESTS
 from tui.cli.entry import connect_live, run_command_line
 
-pytestmark = [pytest.mark.lab, pytest.mark.usefixtures("tools")]
+pytestmark = pytest.mark.usefixtures("tools")
 
 NODES = ("alpha", "bravo", "charlie")
 WEEK_S = 7 * 86400

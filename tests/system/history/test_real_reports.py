@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = [pytest.mark.lab, pytest.mark.usefixtures("tools")]
+pytestmark = pytest.mark.usefixtures("tools")
 SAMPLES = Path(__file__).parents[2] / "samples"
 VMFERRY = Path(sys.executable).with_name("vmferry")
 

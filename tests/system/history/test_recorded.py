@@ -22,7 +22,7 @@ from support.history.incidents_of_nodes import NODES
 from support.history.incidents_of_rules_and_tickets import RULES_AND_TICKETS
 from support.history.recorded_histories import Past
 
-pytestmark = [pytest.mark.lab, pytest.mark.usefixtures("tools")]
+pytestmark = pytest.mark.usefixtures("tools")
 ALL = pytest.mark.incident
 INCIDENTS = CHANGES | FAILURES | MIGRATIONS | NODES | RULES_AND_TICKETS
 SHORT = frozenset(

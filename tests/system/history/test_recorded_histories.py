@@ -18,7 +18,7 @@ from support.cli.fixtures import (
 from support.history.recorded_histories import SAMPLES, Past
 from tui.session.unread import missed_events
 
-pytestmark = [pytest.mark.lab, pytest.mark.usefixtures("tools")]
+pytestmark = pytest.mark.usefixtures("tools")
 
 
 @pytest.fixture(params=sorted(SAMPLES.glob("*.tar.xz")), ids=lambda each: each.name.split(".")[0])

@@ -11,7 +11,7 @@ from backends.model.commands import node_commands
 from support.pacemaker import large_clusters
 from support.pacemaker.generated_clusters import cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.usefixtures("tools")]
+pytestmark = pytest.mark.usefixtures("tools")
 
 
 async def simulate(cib, *steps):

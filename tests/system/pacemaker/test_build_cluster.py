@@ -320,7 +320,6 @@ def as_crm_mon_shows(tmp_path: Path, text: bytes) -> Cluster:
     return shown_cluster(done.stdout, text)
 
 
-@pytest.mark.lab
 @pytest.mark.usefixtures("tools")
 def test_the_steps_of_a_migration_as_the_real_crm_mon_shows_them(tmp_path: Path) -> None:
     def step(alpha: list[str], bravo: list[str]) -> tuple[VMState, str | None, Migration | None]:

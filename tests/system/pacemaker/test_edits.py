@@ -49,7 +49,6 @@ def meaning(text: bytes) -> tuple[object, ...]:
     return parsed.vms, constraints, pairs
 
 
-@pytest.mark.lab
 @pytest.mark.usefixtures("tools")
 @pytest.mark.parametrize(
     "sequence",
@@ -134,7 +133,6 @@ def test_edits_match_what_the_real_commands_write(
     assert meaning(etree.tostring(root)) == meaning(file.read_bytes())
 
 
-@pytest.mark.lab
 @pytest.mark.usefixtures("tools")
 def test_a_ban_on_the_target_is_lifted_and_one_elsewhere_stays(tmp_path: Path) -> None:
     ban = '<rsc_location id="cli-ban-vm1-on-{0}" rsc="vm1" role="Started" node="{0}" {1}/>'
@@ -154,7 +152,6 @@ def test_a_ban_on_the_target_is_lifted_and_one_elsewhere_stays(tmp_path: Path) -
     assert meaning(etree.tostring(root)) == meaning(file.read_bytes())
 
 
-@pytest.mark.lab
 @pytest.mark.usefixtures("tools")
 def test_constraint_on_a_removed_node_survives_clear_but_can_be_deleted(tmp_path: Path) -> None:
     """Such constraints outlast their node, and the end of a move must not wait for them."""

@@ -19,7 +19,6 @@ SAMPLES = {path.stem: path.read_bytes() for path in KINDS.glob("*.xml")}
 RECORDED_AT = 1_796_000_000.0
 
 
-@pytest.mark.lab
 @pytest.mark.usefixtures("tools")
 @pytest.mark.parametrize("kind", sorted(SAMPLES))
 async def test_in_clusters_that_people_run_it_tells_the_same(kind: str, tmp_path: Path) -> None:

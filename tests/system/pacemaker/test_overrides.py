@@ -67,7 +67,6 @@ def resources(text: bytes) -> str:
     return etree.canonicalize(etree.tostring(found, encoding="unicode"), strip_text=True)
 
 
-@pytest.mark.lab
 @pytest.mark.usefixtures("tools")
 @pytest.mark.parametrize("before", CASES.values(), ids=CASES)
 def test_the_resources_are_as_before(tmp_path: Path, before: str) -> None:

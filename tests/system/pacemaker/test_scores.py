@@ -38,7 +38,6 @@ def test_invalid_scores_output_raises() -> None:
             parse_scores(answer, b"", "web1")
 
 
-@pytest.mark.lab
 @pytest.mark.usefixtures("tools")
 @pytest.mark.parametrize("whole", [False, True])
 def test_the_scheduler_is_asked_about_one_vm_of_many(whole: bool) -> None:

@@ -67,7 +67,6 @@ def at_home_only(name: str, schema: str = "pacemaker-3.8") -> bytes:
     return at_home(name, constraints=home, rsc_defaults="", schema=schema)
 
 
-@pytest.mark.lab
 @pytest.mark.usefixtures("tools")
 def test_a_shadow_cib_does_not_replace_the_question(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -84,7 +83,6 @@ def assert_there_and_back(name: str, text: bytes) -> None:
     assert seen(prediction.cleared) == [(MIGRATE, name, "bravo", "alpha")]
 
 
-@pytest.mark.lab
 @pytest.mark.usefixtures("tools")
 class TestTheScheduler:
     def test_a_live_move_is_exactly_one_migration_and_stays(self) -> None:

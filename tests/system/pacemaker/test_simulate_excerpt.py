@@ -19,7 +19,7 @@ CLUSTERS = int(os.environ.get("VMFERRY_MOVE_CLUSTERS", "40"))
 """The suite `scheduler` asks about 5,000."""
 BATCH = 20
 
-pytestmark = [pytest.mark.lab, pytest.mark.usefixtures("tools")]
+pytestmark = pytest.mark.usefixtures("tools")
 
 
 @pytest.mark.parametrize("first", range(0, CLUSTERS, BATCH))

@@ -78,7 +78,6 @@ def predicted(text: bytes, hosts: Mapping[str, ThisMachine]) -> list[Mapping[str
     return asyncio.run(collect())
 
 
-@pytest.mark.lab
 @pytest.mark.usefixtures("tools")
 class TestPredictions:
     def test_one_vm_is_asked_about_without_the_others(self) -> None:
@@ -172,7 +171,6 @@ class TestPredictions:
         assert "move vm0 from alpha to bravo" in map(str, found["bravo"].moved)
 
 
-@pytest.mark.lab
 @pytest.mark.usefixtures("tools")
 class TestOneCommandAnswersAsSeveralDo:
     async def compare(self, monkeypatch, ask):

@@ -13,7 +13,7 @@ from backends.model.cluster_shell import ClusterShell, in_shell
 from backends.model.findings import Code
 from support.pacemaker.cibs import cib, history, nvpairs, vm
 
-pytestmark = [pytest.mark.lab, pytest.mark.usefixtures("tools")]
+pytestmark = pytest.mark.usefixtures("tools")
 
 
 def service(name):
@@ -141,6 +141,7 @@ def test_the_advised_order_makes_the_migration_wait(tmp_path, case):
     assert not migrates_early(file) and not advise(file)
 
 
+@pytest.mark.lab  # pcs and crmsh are installed with the lab's packages.
 @pytest.mark.parametrize("shell", ClusterShell)
 def test_the_advice_works_with_pcs_and_crm_and_stops_nothing(tmp_path, shell):
     file = settle(tmp_path, *EARLY["group"])

@@ -61,7 +61,6 @@ WRITTEN = [
 ]  # fmt: skip
 
 
-@pytest.mark.lab
 @pytest.mark.usefixtures("tools")
 @pytest.mark.parametrize(
     ("operations", "op_defaults"),

@@ -34,7 +34,6 @@ def settings(text: bytes) -> object:
     return parse_cib(text).vms[0].settings
 
 
-@pytest.mark.lab
 @pytest.mark.usefixtures("tools")
 @pytest.mark.parametrize(
     ("resources", "timeouts"),
