@@ -6,11 +6,10 @@ import re
 from collections.abc import Iterator
 
 from backends.history.record import ClusterHistory
+from backends.model.event_kind import EventKind
 from backends.model.report import current_time
 from backends.model.text import moment_text
 from backends.model.timeline import Entry, Severity
-
-EXPIRED = "expired"
 
 
 def missing_records(
@@ -25,26 +24,34 @@ def missing_records(
 
 def _missing(
     record: ClusterHistory, began: float, ended: float | None
-) -> Iterator[tuple[str, str | None, str]]:
+) -> Iterator[tuple[EventKind, str | None, str]]:
     for node, why in sorted(record.unreachable.items()):
         decisions = (
             "its decisions as the DC" if node == record.dc else "decisions that it made as DC"
         )
-        yield "dark", node, f"no records from {node}: {decisions} are missing ({why})"
+        yield EventKind.DARK, node, f"no records from {node}: {decisions} are missing ({why})"
     for why in record.damaged.values():
-        yield "damaged", None, f"a record was skipped: {why}"
+        yield EventKind.DAMAGED, None, f"a record was skipped: {why}"
     if not record.files and not record.unreachable:
-        yield EXPIRED, None, f"{'Pacemaker' if record.nodes else 'the file'} has no records"
+        yield (
+            EventKind.EXPIRED,
+            None,
+            f"{'Pacemaker' if record.nodes else 'the file'} has no records",
+        )
     if record.files and (oldest := record.files[0].at) > began:
         which = "the records that can be read" if record.unreachable else "Pacemaker's records"
-        yield EXPIRED, None, f"{which} only go back to {moment_text(oldest, current_time())}"
+        yield (
+            EventKind.EXPIRED,
+            None,
+            f"{which} only go back to {moment_text(oldest, current_time())}",
+        )
     for node, at in list_overwritten(record):
         if at > max(began, record.files[0].at):
             first = moment_text(at, current_time())
-            yield EXPIRED, node, f"{node} has overwritten its records from before {first}"
+            yield EventKind.EXPIRED, node, f"{node} has overwritten its records from before {first}"
     if (last := record.uncollected_since) is not None and (ended is None or ended > last):
         text = f"the report has no records after {moment_text(last, current_time())}"
-        yield "uncollected", None, text
+        yield EventKind.UNCOLLECTED, None, text
 
 
 def begins_with_first_input(record: ClusterHistory) -> bool:

@@ -23,10 +23,10 @@ from backends.history.inputs.interpolation import cib_at
 from backends.history.inputs.logged_times import LoggedTime
 from backends.history.inputs.pe_files import PeFile
 from backends.history.inputs.transition import TransitionInput, read_input
-from backends.history.timeline.grouping import FENCED
 from backends.logs.failures import find_errors
 from backends.model.cluster import Cluster
 from backends.model.errors import BadAnswer, Unknown, VmferryError
+from backends.model.event_kind import EventKind
 from backends.model.failures import FailedOperation, OperationError
 from backends.model.logs import LogRequest
 from backends.model.plan import Action, Command, Prediction
@@ -310,7 +310,7 @@ class ClusterHistory(ABC):
         return {
             entry.node
             for entry in self._remembered
-            if entry.kind == FENCED and entry.node and since - 1 < entry.at <= until
+            if entry.kind is EventKind.NODE_FENCED and entry.node and since - 1 < entry.at <= until
         }
 
     @property

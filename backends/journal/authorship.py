@@ -10,6 +10,7 @@ from backends.analysis.health.events import Event
 from backends.journal.format import Note
 from backends.journal.store import Journal
 from backends.model.commands import guest_commands
+from backends.model.event_kind import EventKind
 from backends.model.failures import FailedOperation
 from backends.model.replace import replace
 
@@ -17,7 +18,7 @@ OWN = " with vmferry"
 RECORDED_WITHIN_S = 10.0
 _CLOCKS_S = 2.0
 _TOOL = re.compile(r" with (crm_\w+|cibadmin)\b")
-_REMOVALS = ("cleared", "constraint-removed")
+_REMOVALS = (EventKind.CLEARED, EventKind.CONSTRAINT_REMOVED)
 """The commands behind these kinds of events need not name the node."""
 
 
@@ -32,7 +33,7 @@ def with_author(event: Event, journal: Journal) -> Event:
 
 
 def credit(
-    author: str, at: float, kind: str, vm: str | None, node: str | None, sent: Iterable[Note]
+    author: str, at: float, kind: EventKind, vm: str | None, node: str | None, sent: Iterable[Note]
 ) -> str:
     """Return the text that names the author of an event, with vmferry in place of the tool if
     vmferry has run that tool on this VM and node just before."""

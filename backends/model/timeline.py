@@ -7,6 +7,7 @@ from enum import StrEnum
 
 from msgspec import Struct
 
+from backends.model.event_kind import EventKind
 from backends.model.failures import OperationError
 
 
@@ -67,7 +68,7 @@ class Entry(Struct, frozen=True):
     """An event. `kind` is stable, for scripts; `text` is for people. `at` is in epoch seconds."""
 
     at: float
-    kind: str
+    kind: EventKind
     severity: Severity
     text: str
     vm: str | None = None

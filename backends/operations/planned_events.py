@@ -11,10 +11,10 @@ from collections.abc import Iterator
 from itertools import islice
 
 from backends.analysis.health.events import Event
-from backends.analysis.health.restarts import RESTARTED
 from backends.journal.intents import FenceTestIntent
 from backends.journal.store import Intent, Journal
 from backends.model.cluster import Cluster, Node, NodeState
+from backends.model.event_kind import EventKind
 
 _LATE_S = 10.0
 """An event may be seen this long after the action that has caused it has ended."""
@@ -24,20 +24,20 @@ _NEWEST = 10
 
 def is_planned(event: Event, cluster: Cluster, journal: Journal) -> bool:
     """Return whether an operator has asked for this event. `cluster`: the state that showed it."""
-    if event.kind == RESTARTED:
+    if event.kind is EventKind.RESTARTED:
         return _is_confirmed_restart(event, cluster, journal)
     node = cluster.node(event.node or "")
     if node is None:
         return False
-    went_offline = event.kind == "node" and node.state is NodeState.OFFLINE
+    went_offline = event.kind is EventKind.NODE and node.state is NodeState.OFFLINE
     if went_offline and any(each.node == event.node for each in cluster.shutdown.nodes):
         return True
     if not _is_evacuated(cluster, node):
         return False  # A rolling reboot and a fence test take down only an empty node.
     if went_offline and node.rolling_reboot:
         return True
-    was_fenced = event.kind == "fencing" and event.state != "failed"
-    if event.kind == "node" or was_fenced:
+    was_fenced = event.kind is EventKind.FENCING and event.state != "failed"
+    if event.kind is EventKind.NODE or was_fenced:
         return _has_fence_test(node, cluster, journal)
     return False
 

@@ -13,12 +13,13 @@ from textual.content import Content
 from backends.analysis import placement
 from backends.analysis.health.advice import lead_with_mobility, list_causes, omit_told_remainders
 from backends.analysis.health.problems import Assessment, Health, Problem, Suggestion
-from backends.analysis.health.restarts import RESET, RESUMED, UP
+from backends.analysis.health.restarts import UP
 from backends.analysis.health.text import moment_of
 from backends.history.why.advice import advisable
 from backends.history.why.placement import explain_placement
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
+from backends.model.event_kind import EventKind
 from backends.model.explanation import AFTER_S, BEFORE_S, Explanation, PlacementReasons
 from backends.model.replace import replace
 from backends.operations.supervising.rescue.own_abort import with_own_abort
@@ -149,7 +150,11 @@ class ExplainAction:
             keys |= {each.key for each in past.remainders if each.key is not None}
 
         events = self._session_events.recent
-        seen = [each for each in events if each.vm == subject and each.kind in (RESET, RESUMED)]
+        seen = [
+            each
+            for each in events
+            if each.vm == subject and each.kind in (EventKind.RESET, EventKind.RESUMED)
+        ]
         text = explanation_text(now, past, cluster.taken_at, problem_lines, other_steps, seen)
         if question.is_asked and past is None:
             text = Content("\n\n").join([text, styled("Reading the history …", Tone.MUTED)])

@@ -11,7 +11,6 @@ from backends.analysis.health.problems import Health, Problem, ProblemKind, Sugg
 from backends.analysis.health.text import details, headline, step_text
 from backends.analysis.preconditions import unprotected
 from backends.analysis.states import Presence, presence
-from backends.history.timeline.grouping import FENCED
 from backends.history.why.repeats import brief_decision, without_told_errors
 from backends.history.why.text import (
     CASUALTIES,
@@ -25,6 +24,7 @@ from backends.history.why.text import (
     without_guest_end,
 )
 from backends.model.cluster import Cluster
+from backends.model.event_kind import EventKind
 from backends.model.explanation import Explanation, PlacementReasons
 from backends.model.replace import replace
 from backends.model.text import moment_text, with_reason
@@ -167,7 +167,9 @@ def _past(past: Explanation, at: float, told: str) -> Iterator[Content]:
             yield styled(f"No events were found since {moment_text(past.since, at)}.", Tone.MUTED)
         return
     yield from heading("What happened")
-    fencings = [e for e in past.event.all() if e.kind == FENCED and e not in past.chain]
+    fencings = [
+        e for e in past.event.all() if e.kind is EventKind.NODE_FENCED and e not in past.chain
+    ]
     steps = [
         (e.at, MARKS[e.severity], without_guest_end(e, told) + author(e))
         for e in (*past.chain, *fencings)

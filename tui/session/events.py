@@ -13,6 +13,7 @@ from backends.journal.authorship import with_author
 from backends.journal.store import Journal, constraint_times
 from backends.model.cluster import LOST, Cluster, Node, VMState
 from backends.model.errors import VmferryError
+from backends.model.event_kind import EventKind
 from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
 from backends.operations.planned_events import is_planned
@@ -53,7 +54,7 @@ _VISIBLE_IN_STATE = frozenset({Stage.FOLLOWING, Stage.MOVING, Stage.PROVING, Sta
 _WITH_IT = frozenset({Stage.MOVING, Stage.FOLLOWING})
 """Stages of an action that follows a migration to its end."""
 
-_BY_ABORT = frozenset({"migration-failed", "vm", "failure"})
+_BY_ABORT = frozenset({EventKind.MIGRATION_FAILED, EventKind.VM, EventKind.FAILURE})
 """Events that an abort causes on purpose, until its VM runs again."""
 
 RECENT = 5
@@ -122,7 +123,7 @@ class SessionEvents:
         """Add events; bad ones are unread until they are looked at."""
         events = tuple(self._calm_if_planned(with_author(each, self._journal)) for each in events)
         self.log.add(events)
-        failures = [event for event in events if event.kind == "failure"]
+        failures = [event for event in events if event.kind is EventKind.FAILURE]
         if failures and self.newest is not None:
             self.on_failures(failures, self.newest)
         if restarts := [event.at for event in events if event.is_estimated]:
@@ -134,7 +135,7 @@ class SessionEvents:
 
     def _calm_if_planned(self, event: Event) -> Event:
         """A node that is rebooted on purpose has not crashed."""
-        if event.kind == "node" and is_alarm(event) and self._is_planned(event):
+        if event.kind is EventKind.NODE and is_alarm(event) and self._is_planned(event):
             return replace(event, severity=Severity.NEUTRAL, text=f"{event.text}, as planned")
         return event
 
@@ -224,7 +225,7 @@ class SessionEvents:
                 self._said.add(report.vm)
         severity = Severity.GOOD if done else Severity.NEUTRAL
         severity = Severity.WARNING if report.partial else severity
-        self.note([Event(at, "report", severity, report.text, report.vm or None)])
+        self.note([Event(at, EventKind.REPORT, severity, report.text, report.vm or None)])
 
     def ended(self, vms: tuple[str, ...], error: VmferryError | None, *, wanted: bool) -> None:
         """Note why an action on these VMs failed; `wanted`: another action has ended it."""
@@ -236,9 +237,9 @@ class SessionEvents:
             vm = next(iter(vms), "")
             severity = Severity.NEUTRAL if wanted else Severity.BAD
             is_detail = wanted and error.ending is not None  # The other action has the result.
-            self._note("act-failed", severity, str(error), vm, is_detail=is_detail)
+            self._note(EventKind.ACT_FAILED, severity, str(error), vm, is_detail=is_detail)
             if error.ending and not wanted:
-                self._note("report", Severity.WARNING, error.ending, vm)
+                self._note(EventKind.REPORT, Severity.WARNING, error.ending, vm)
 
     def _not_reported_by_actions(self, events: Iterable[Event]) -> Iterator[Event]:
         """Leave out what an action reports itself; what our own abort caused is no alarm."""
@@ -250,20 +251,20 @@ class SessionEvents:
                     event = replace(event, is_detail=True)
                 elif event.node is not None:  # it is held somewhere: it was not lost by this
                     event = replace(event, severity=Severity.NEUTRAL, is_detail=_is_abort(event))
-            if event.kind == "migration-phase":  # The panel shows it.
+            if event.kind is EventKind.MIGRATION_PHASE:  # The panel shows it.
                 event = replace(event, is_detail=True)
-            if event.kind == "migration-started":
+            if event.kind is EventKind.MIGRATION_STARTED:
                 self._said.discard(vm)
                 self._aborted.discard(vm)
-            if event.kind == "migration-done" and vm in self._said:
+            if event.kind is EventKind.MIGRATION_DONE and vm in self._said:
                 self._said.discard(vm)
-            elif event.kind == "migration-done" and vm in self._ours:
+            elif event.kind is EventKind.MIGRATION_DONE and vm in self._ours:
                 self._arrived[vm] = event
             else:
                 yield event
 
     def _note(
-        self, kind: str, severity: Severity, text: str, vm: str, *, is_detail: bool = False
+        self, kind: EventKind, severity: Severity, text: str, vm: str, *, is_detail: bool = False
     ) -> None:
         self.note([Event(self._clock(), kind, severity, text, vm or None, is_detail=is_detail)])
 
@@ -280,7 +281,8 @@ def _is_abort(event: Event) -> bool:
     """Return whether every abort causes this event."""
     if event.failure is not None:
         return event.failure.task == "migrate_to"
-    return event.kind == "migration-failed" or event.state in (VMState.BLOCKED, VMState.FAILED)
+    is_stuck = event.state in (VMState.BLOCKED, VMState.FAILED)
+    return event.kind is EventKind.MIGRATION_FAILED or is_stuck
 
 
 def _is_in_service(node: Node) -> bool:

@@ -8,6 +8,7 @@ from backends.analysis.health.events import Event
 from backends.analysis.moves.forecast import Forecast, ForecastKind, forecast_copies
 from backends.analysis.preconditions import unprotected
 from backends.model.cluster import Cluster
+from backends.model.event_kind import EventKind
 from backends.model.keys import own_key
 from backends.model.timeline import Severity
 from backends.operations.supervising.rescue.recovery import is_protected
@@ -28,7 +29,9 @@ class MigrationWarnings:
             if forecast.bad and vm not in self._told:
                 self._told |= {vm}
                 self._warn(cluster, vm)
-                kind = "stalled" if forecast.kind is ForecastKind.STALLED else "late"
+                kind = (
+                    EventKind.STALLED if forecast.kind is ForecastKind.STALLED else EventKind.LATE
+                )
                 yield Event(cluster.taken_at, kind, Severity.WARNING, forecast.text, vm)
 
     def _warn(self, cluster: Cluster, vm: str) -> None:

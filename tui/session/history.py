@@ -15,6 +15,7 @@ from backends.history.protocol import HasHistory
 from backends.journal.store import Journal
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
+from backends.model.event_kind import EventKind
 from backends.model.text import moment_text
 from backends.model.timeline import Entry
 from tui.session.events import RECENT, SessionEvents
@@ -99,7 +100,7 @@ class SessionHistory:
 
     async def _query(self, record: ClusterHistory, began: float, then: OnRead | None) -> None:
         # Imported late: the board is shown before the history is loaded.
-        from backends.history.gaps import EXPIRED, missing_records
+        from backends.history.gaps import missing_records
         from backends.history.why.attribution import explain_events, newest_or_serious
 
         try:
@@ -108,9 +109,10 @@ class SessionHistory:
             self.is_reading, self._failure = False, error.what
             return
         missing = missing_records(record, began)
-        gaps = [each for each in missing if each.kind != EXPIRED]
-        self._expired = "".join(f"; {each.text}" for each in missing if each.kind == EXPIRED)
-        if record.files and [(each.kind, each.node) for each in missing] == [(EXPIRED, None)]:
+        gaps = [each for each in missing if each.kind is not EventKind.EXPIRED]
+        expired = [each for each in missing if each.kind is EventKind.EXPIRED]
+        self._expired = "".join(f"; {each.text}" for each in expired)
+        if record.files and not gaps and [each.node for each in expired] == [None]:
             now = self._runner.backend.cluster.taken_at
             self._expired = f"; history since {moment_text(record.files[0].at, now)}"
         last_viewed = self._session_events.last_viewed or began

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from backends.analysis.health.events import Event
-from backends.analysis.health.restarts import RESTARTED
 from backends.history.why.text import outage_text
+from backends.model.event_kind import EventKind
 from backends.model.timeline import Entry, Outage, OutageKind, Severity
 
 LONG_S = 60.0
@@ -31,7 +31,7 @@ def missed_events(entries: Iterable[Entry], since: float | None, now: float) -> 
         lost = entry.node is not None and entry.vm is None and entry.severity is Severity.BAD
         if (since is None or entry.at > since) and entry.worst is Severity.BAD:
             if lost:
-                yield Event(entry.at, "node", Severity.BAD, entry.text, None, entry.node)
+                yield Event(entry.at, EventKind.NODE, Severity.BAD, entry.text, None, entry.node)
             elif not down:
                 yield Event(entry.at, entry.kind, Severity.BAD, _text(entry), entry.vm, entry.node)
 
@@ -42,7 +42,9 @@ def _down(outage: Outage, now: float) -> Event:
     with_node = outage.kind is OutageKind.LOST and took_s < LONG_S
     cause = outage.node if with_node else None
     text = outage_text(outage, now)
-    return Event(outage.began, RESTARTED, Severity.BAD, text, outage.vm, outage.node, cause)
+    return Event(
+        outage.began, EventKind.RESTARTED, Severity.BAD, text, outage.vm, outage.node, cause
+    )
 
 
 def _text(entry: Entry) -> str:

@@ -8,6 +8,7 @@ from itertools import takewhile
 from textual.content import Content
 
 from backends.analysis.health.events import Event
+from backends.model.event_kind import EventKind
 from backends.model.text import moment_text
 from backends.model.timeline import Severity
 from widgets.base.content import styled
@@ -32,7 +33,7 @@ def event_line(event: Event, now: float) -> Content:
 def headline(events: Sequence[Event], now: float) -> Event:
     """The newest event. For a while, an alarm or the result of an action outlasts what follows."""
     for event in takewhile(lambda each: now - each.at < _OUTLASTS_S, reversed(events)):
-        is_result = event.kind == "report" and event.severity is not Severity.NEUTRAL
+        is_result = event.kind is EventKind.REPORT and event.severity is not Severity.NEUTRAL
         if is_result or event.severity is Severity.BAD:
             return event
     return events[-1]

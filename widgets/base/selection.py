@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable
 
 from msgspec import Struct
 
+from backends.model.event_kind import EventKind
 from backends.model.replace import replace
 
 
@@ -17,7 +18,7 @@ class Selection(Struct, frozen=True):
     vm: str | None = None
     marked: frozenset[str] = frozenset()
     """The VMs that an action applies to, if it suits several."""
-    happening: tuple[float, str] | None = None
+    happening: tuple[float, EventKind] | None = None
     """In a list of events: time (epoch seconds) and kind of the selected one."""
     resource: str | None = None
     """A resource that runs no VM; only views that list such resources have it."""

@@ -23,6 +23,7 @@ from backends.model.cluster import (
     Phase,
     VMState,
 )
+from backends.model.event_kind import EventKind
 from backends.model.failures import cite
 from backends.model.fencings import list_new_fencings
 from backends.model.timeline import Severity
@@ -32,7 +33,7 @@ class Event(Struct, frozen=True):
     """`kind` is stable, for scripts; `text` is for people. `at` is in epoch seconds."""
 
     at: float
-    kind: str
+    kind: EventKind
     severity: Severity
     text: str
     vm: str | None = None
@@ -53,7 +54,7 @@ class Event(Struct, frozen=True):
     @property
     def code(self) -> str:
         """Such as `node-unclean` or `fencing-failed`."""
-        return f"{self.kind}-{self.state}" if self.state else self.kind
+        return f"{self.kind}-{self.state}" if self.state else self.kind.value
 
 
 _NODE_SEVERITY = {
@@ -104,7 +105,7 @@ def _author(before: Cluster, after: Cluster) -> Author | None:
 
 
 class _Change(NamedTuple):
-    kind: str
+    kind: EventKind
     severity: Severity
     text: str
     vm: str | None = None
@@ -117,9 +118,11 @@ class _Change(NamedTuple):
 def _event(change: _Change, at: float, author: Author | None, ends: Mapping[str, str]) -> Event:
     """The author is named with what only a change of the configuration can cause."""
     kind, severity, text, vm, node, state, failure, is_detail = change
-    configured = kind in ("constraint", "constraint-removed") or state == NodeState.STANDBY
+    configured = (
+        kind in (EventKind.CONSTRAINT, EventKind.CONSTRAINT_REMOVED) or state == NodeState.STANDBY
+    )
     who = str(author) if configured and author is not None else None
-    cause = ends.get(vm or "") if kind == "migration-failed" else None
+    cause = ends.get(vm or "") if kind is EventKind.MIGRATION_FAILED else None
     text += f" (by {who})" if who else ""
     return Event(
         at, kind, severity, text, vm, node, cause, state, who, failure, is_detail=is_detail
@@ -137,7 +140,7 @@ def _changes(before: Cluster, after: Cluster) -> Iterator[_Change]:
         yield from _of_node(nodes.pop(node.name, None), node)
     for name in nodes:
         yield _Change(
-            "node-removed",
+            EventKind.NODE_REMOVED,
             Severity.WARNING,
             f"{name} was removed from the configuration",
             node=name,
@@ -157,7 +160,10 @@ def _changes(before: Cluster, after: Cluster) -> Iterator[_Change]:
                 yield from _of_constraints(before, after, known, vm)
     for name in vms:
         yield _Change(
-            "vm-removed", Severity.WARNING, f"{name} was removed from the configuration", name
+            EventKind.VM_REMOVED,
+            Severity.WARNING,
+            f"{name} was removed from the configuration",
+            name,
         )
     remembered = set(before.failures)
     # Pacemaker hides the failures of an offline node, and forgets them only once it has joined.
@@ -166,7 +172,7 @@ def _changes(before: Cluster, after: Cluster) -> Iterator[_Change]:
     for failure in after.failures:
         if failure not in remembered and failure.node not in joining:
             yield _Change(
-                "failure",
+                EventKind.FAILURE,
                 Severity.BAD,
                 failure_text(failure),
                 failure.resource,
@@ -176,7 +182,7 @@ def _changes(before: Cluster, after: Cluster) -> Iterator[_Change]:
     for fencing in list_new_fencings(set(before.fencing), after.fencing):
         severity = Severity.WARNING if fencing.status == "success" else Severity.BAD
         text = f"fencing of {fencing.node} ({fencing.action}): {fencing.status}"
-        yield _Change("fencing", severity, text, node=fencing.node, state=fencing.status)
+        yield _Change(EventKind.FENCING, severity, text, node=fencing.node, state=fencing.status)
 
 
 def _has_begun(migration: Migration, later: Cluster) -> bool:
@@ -203,16 +209,16 @@ def _of_cluster(before: Cluster, after: Cluster) -> Iterator[_Change]:
     if before.quorum != after.quorum and after.quorum is not None:
         severity = Severity.GOOD if after.quorum else Severity.BAD
         text = "the cluster has quorum" if after.quorum else "the cluster lost quorum"
-        yield _Change("quorum", severity, text, state="gained" if after.quorum else "lost")
+        yield _Change(EventKind.QUORUM, severity, text, state="gained" if after.quorum else "lost")
     if before.dc != after.dc and after.dc is not None:
-        yield _Change("dc", Severity.NEUTRAL, f"{after.dc} is now the DC", node=after.dc)
+        yield _Change(EventKind.DC, Severity.NEUTRAL, f"{after.dc} is now the DC", node=after.dc)
     if before.queried_node != after.queried_node and before.queried_node and after.queried_node:
         text = f"now querying {after.queried_node} instead of {before.queried_node}"
-        yield _Change("voice", Severity.WARNING, text, node=after.queried_node)
+        yield _Change(EventKind.VOICE, Severity.WARNING, text, node=after.queried_node)
     if bool(before.maintenance) != after.maintenance and after.maintenance is not None:
         word = "is in" if after.maintenance else "left"
         yield _Change(
-            "maintenance",
+            EventKind.MAINTENANCE,
             Severity.WARNING,
             f"the cluster {word} maintenance mode",
             state="on" if after.maintenance else "off",
@@ -226,7 +232,7 @@ def _of_sources(before: Cluster, after: Cluster) -> Iterator[_Change]:
     for stale in after.stale:
         if (stale.source, stale.node) not in old:
             text = describe_silence(stale.source, stale.node, stale.reason)
-            yield _Change("stale", Severity.WARNING, text, node=stale.node)
+            yield _Change(EventKind.STALE, Severity.WARNING, text, node=stale.node)
     new = {(stale.source, stale.node) for stale in after.stale}
     for source, name in sorted(old - new, key=str):
         if source == "pacemaker":
@@ -236,24 +242,28 @@ def _of_sources(before: Cluster, after: Cluster) -> Iterator[_Change]:
             has_answered = node is not None and node.hypervisor.state is HypervisorState.UP
         if has_answered:
             where = f" on {name}" if name else ""
-            yield _Change("fresh", Severity.GOOD, f"{source}{where} is responding again", node=name)
+            yield _Change(
+                EventKind.FRESH, Severity.GOOD, f"{source}{where} is responding again", node=name
+            )
 
 
 def _of_node(before: Node | None, after: Node) -> Iterator[_Change]:
     if before is None:
-        yield _Change("node-added", Severity.NEUTRAL, f"{after.name} was added", node=after.name)
+        yield _Change(
+            EventKind.NODE_ADDED, Severity.NEUTRAL, f"{after.name} was added", node=after.name
+        )
         return
     if before.state is not after.state:
         severity = _NODE_SEVERITY.get(after.state, Severity.WARNING)
         text = f"{after.name} is {node_state_text(after.state)}"
-        yield _Change("node", severity, text, node=after.name, state=after.state.value)
+        yield _Change(EventKind.NODE, severity, text, node=after.name, state=after.state.value)
 
 
 def _of_migration(before: Migration | None, after: Migration | None, vm: VM) -> Iterator[_Change]:
     if after is not None and before is None:
         way = f"{after.source} → {after.target or '?'}"
         yield _Change(
-            "migration-started",
+            EventKind.MIGRATION_STARTED,
             Severity.NEUTRAL,
             f"{vm.id} is migrating {way}",
             vm.id,
@@ -261,25 +271,25 @@ def _of_migration(before: Migration | None, after: Migration | None, vm: VM) -> 
         )
     elif after is not None and before is not None and after.phase is not before.phase:
         text = _describe_phase(after)
-        yield _Change("migration-phase", Severity.NEUTRAL, text, vm.id, after.target)
+        yield _Change(EventKind.MIGRATION_PHASE, Severity.NEUTRAL, text, vm.id, after.target)
     elif before is not None and after is None:
         is_up = vm.state in (VMState.RUNNING, VMState.PAUSED) or _has_just_finished(vm, before)
         if vm.node == before.target and is_up:
             state = "paused" if vm.state is VMState.PAUSED else "running"
             text = f"{vm.id} is now {state} on {vm.node}"
-            yield _Change("migration-done", Severity.GOOD, text, vm.id, vm.node)
+            yield _Change(EventKind.MIGRATION_DONE, Severity.GOOD, text, vm.id, vm.node)
         elif vm.state is VMState.UNKNOWN and vm.node in (None, before.target):
             text = f"the migration of {vm.id} has ended; it is not yet known where it is running"
-            yield _Change("migration-ended", Severity.WARNING, text, vm.id, before.target)
+            yield _Change(EventKind.MIGRATION_ENDED, Severity.WARNING, text, vm.id, before.target)
         elif before.target is not None and _has_arrived(vm, before.target):
             text = f"{vm.id} reached {before.target}, but Pacemaker could not finish the migration"
-            yield _Change("migration-failed", Severity.BAD, text, vm.id, before.target)
+            yield _Change(EventKind.MIGRATION_FAILED, Severity.BAD, text, vm.id, before.target)
         elif before.target in vm.nodes and vm.state is VMState.STOPPING:  # it may have arrived
             text = f"the migration of {vm.id} to {before.target} has failed"
-            yield _Change("migration-failed", Severity.BAD, text, vm.id, before.target)
+            yield _Change(EventKind.MIGRATION_FAILED, Severity.BAD, text, vm.id, before.target)
         else:
             text = f"the migration of {vm.id} ended without reaching {before.target or 'a target'}"
-            yield _Change("migration-failed", Severity.BAD, text, vm.id, before.target)
+            yield _Change(EventKind.MIGRATION_FAILED, Severity.BAD, text, vm.id, before.target)
 
 
 def _has_just_finished(vm: VM, migration: Migration) -> bool:
@@ -296,24 +306,26 @@ def _has_arrived(vm: VM, target: str) -> bool:
 
 def _of_vm(before: VM | None, after: VM, migrated: Migration | None) -> Iterator[_Change]:
     if before is None:
-        yield _Change("vm-added", Severity.NEUTRAL, f"{after.id} was added", after.id, after.node)
+        yield _Change(
+            EventKind.VM_ADDED, Severity.NEUTRAL, f"{after.id} was added", after.id, after.node
+        )
         return
     settled = after.state is VMState.RUNNING and before.state is VMState.MIGRATING
     if before.state is not after.state and after.state is not VMState.MIGRATING and not settled:
         severity = _VM_SEVERITY.get(after.state, Severity.NEUTRAL)
         yield _Change(
-            "vm", severity, _standing(after), after.id, after.node, state=after.state.value
+            EventKind.VM, severity, _standing(after), after.id, after.node, state=after.state.value
         )
     elif before.node != after.node and after.node and before.node and migrated is None:
         text = f"{after.id} moved from {before.node} to {after.node}"
-        yield _Change("vm-moved", Severity.WARNING, text, after.id, after.node)
+        yield _Change(EventKind.VM_MOVED, Severity.WARNING, text, after.id, after.node)
 
 
 def _of_constraints(before: Cluster, after: Cluster, old: VM, new: VM) -> Iterator[_Change]:
     """A constraint is a detail if it comes or goes together with the record of its move."""
     for kind, verb, vm, other, having, lacking in (
-        ("constraint", "set", new, old, after, before),
-        ("constraint-removed", "removed", old, new, before, after),
+        (EventKind.CONSTRAINT, "set", new, old, after, before),
+        (EventKind.CONSTRAINT_REMOVED, "removed", old, new, before, after),
     ):
         unchanged = {constraint.id for constraint in other.constraints}
         for constraint in vm.constraints:
@@ -332,7 +344,7 @@ def list_kept_constraints(before: Cluster, after: Cluster) -> Iterator[Event]:
             if is_move_constraint(constraint, before.records, after.records):
                 text = f"constraint {constraint.id} was kept"
                 at, node = after.taken_at, constraint.node
-                yield Event(at, "constraint-kept", Severity.NEUTRAL, text, name, node)
+                yield Event(at, EventKind.CONSTRAINT_KEPT, Severity.NEUTRAL, text, name, node)
 
 
 def _standing(vm: VM) -> str:

@@ -8,12 +8,17 @@ from itertools import filterfalse, pairwise
 from msgspec import Struct
 
 from backends.analysis.health.events import Event
-from backends.analysis.health.restarts import RESET, RESTARTED
+from backends.model.event_kind import EventKind
 from backends.model.replace import replace
 from backends.model.timeline import Severity
 
-_REBOOTS = (RESTARTED, RESET)
-_KINDS_BY_IMPORTANCE = (*_REBOOTS, "act-failed", "failure", "migration-failed")
+_REBOOTS = (EventKind.RESTARTED, EventKind.RESET)
+_KINDS_BY_IMPORTANCE = (
+    *_REBOOTS,
+    EventKind.ACT_FAILED,
+    EventKind.FAILURE,
+    EventKind.MIGRATION_FAILED,
+)
 """Kinds of events of a VM, the one that says most first."""
 _MOST_NAMES = 3
 _REMEMBERED = 200
@@ -73,8 +78,8 @@ class Incident(Struct, frozen=True):
         return texts[-1]
 
     def _of_node(self, node: str) -> str:
-        lost = any(event.kind == "node" and _is_bad(event) for event in self.events)
-        fencings = [event for event in self.events if event.kind == "fencing"]
+        lost = any(event.kind is EventKind.NODE and _is_bad(event) for event in self.events)
+        fencings = [event for event in self.events if event.kind is EventKind.FENCING]
         if not lost and not fencings:
             return self.events[-1].text
         fenced = bool(fencings) and not _is_bad(fencings[-1])
@@ -92,7 +97,7 @@ def _is_bad(event: Event) -> bool:
 
 def is_alarm(event: Event) -> bool:
     """Return whether an event is to be seen by the operator. A fencing is, even if it went well."""
-    return _is_bad(event) or event.kind == "fencing"
+    return _is_bad(event) or event.kind is EventKind.FENCING
 
 
 class IncidentWatch:

@@ -17,22 +17,18 @@ from msgspec import Struct
 
 from backends.analysis.health.events import Event
 from backends.model.cluster import LOST, VM, Cluster, Operation, VMState
+from backends.model.event_kind import EventKind
 from backends.model.replace import replace
 from backends.model.text import moment_text, span_text
 from backends.model.timeline import Entry, Severity, outages
 
-RESTARTED = "restarted"
-"""The kind of the event."""
 UP = frozenset({VMState.RUNNING, VMState.PAUSED, VMState.MIGRATING})
 TIMED_OUT = 2
 """`PCMK_EXEC_TIMEOUT`"""
 
-_FAILED_STOP = ("stop-failed", "stop-timed-out")
 SEEN_WITHIN_S = 10.0
 """How far apart the board and the history may date the same restart."""
 
-RESET, RESUMED = "reset", "resumed"
-"""The kinds of the events."""
 _ONE_REBOOT_S = 5.0
 """Firmware may reset the machine once more."""
 
@@ -105,7 +101,7 @@ def _event(seen: _Seen, vm: VM, started: Operation, now: float) -> Event:
     if seen.down_since is not None:
         down = f" (down about {span_text(max(1.0, now - seen.down_since))})"
     text = f"{vm.id} was REBOOTED on {started.node}{down}{why and f': {why}'}"
-    event = Event(now, RESTARTED, Severity.BAD, text, vm.id, started.node, seen.lost_node)
+    event = Event(now, EventKind.RESTARTED, Severity.BAD, text, vm.id, started.node, seen.lost_node)
     return replace(event, reason=why, is_estimated=bool(down))
 
 
@@ -143,7 +139,7 @@ def as_recorded(event: Event, entries: Sequence[Entry]) -> Event:
     if apart_s > SEEN_WITHIN_S:
         return event
     why = event.reason and f": {event.reason}"
-    stop = next((e for e in first.all() if e.kind in _FAILED_STOP and e.node == event.cause), None)
+    stop = next((e for e in first.all() if e.kind.is_failed_stop and e.node == event.cause), None)
     if stop is not None:
         why = f": {event.cause} was fenced after {stop.vm or 'a resource'} failed to stop"
     elif not why and first.outage != outage:
@@ -167,7 +163,7 @@ class ResetAndPauseWatch:
                 f"{vm.id} REBOOTED on {vm.node} at {moment_text(vm.reset_at, now)}: either the "
                 "guest rebooted itself, or it was reset through libvirt"
             )
-            yield Event(vm.reset_at, RESET, Severity.BAD, text, vm.id, vm.node)
+            yield Event(vm.reset_at, EventKind.RESET, Severity.BAD, text, vm.id, vm.node)
         if vm.state is VMState.PAUSED:
             self._paused.setdefault(vm.id, (now, before is not None and _runs(before)))
         elif vm.state is not VMState.RUNNING:
@@ -178,7 +174,7 @@ class ResetAndPauseWatch:
                 f"{vm.id} was paused for {'' if seen else 'at least '}{span_text(now - began)}, "
                 f"from {moment_text(began, now)} to {moment_text(now, now)}"
             )
-            yield Event(now, RESUMED, Severity.WARNING, text, vm.id, vm.node)
+            yield Event(now, EventKind.RESUMED, Severity.WARNING, text, vm.id, vm.node)
 
 
 def _runs(vm: VM) -> bool:

@@ -13,6 +13,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from backends.history.inputs.partitions import GONE
 from backends.history.inputs.transition import TransitionInput
 from backends.model.errors import BadAnswer
+from backends.model.event_kind import EventKind
 from backends.model.fencings import is_uptime
 from backends.model.logs import LogLine
 from backends.model.replace import replace
@@ -113,7 +114,7 @@ def _together(ended: Iterable[Entry]) -> Iterator[Entry]:
     entry."""
     failing: dict[str | None, list[Entry]] = {}
     for each in ended:
-        if each.kind == "fencing-failed":
+        if each.kind is EventKind.FENCING_FAILED:
             failing.setdefault(each.node, []).append(each)
             continue
         yield from _tries(failing.pop(each.node, []))
@@ -137,7 +138,7 @@ def entry(
     text = f"{node} was fenced ({action}) by {by}" if by else f"fencing of {node} failed"
     return Entry(
         at,
-        "node-fenced" if by else "fencing-failed",
+        EventKind.NODE_FENCED if by else EventKind.FENCING_FAILED,
         Severity.WARNING if by else Severity.BAD,
         f"{text}, requested by {client} on {origin or 'a node'}",
         node=node,

@@ -14,16 +14,9 @@ from backends.history.inputs.logged_times import LoggedTime, describe_stall
 from backends.history.inputs.partitions import GONE, WENT_ON_ALONE, of_the_cluster, went_on_alone
 from backends.history.inputs.transition import TransitionInput
 from backends.history.timeline.diff import changes, lost_text, rules_on_time
-from backends.history.timeline.grouping import (
-    BARRED,
-    FENCED,
-    LOST,
-    find_causes,
-    follows_from_failure,
-    grouped,
-)
+from backends.history.timeline.grouping import find_causes, follows_from_failure, grouped
 from backends.history.timeline.outages import with_outages
-from backends.history.timeline.patch import TIME, Change, attributes_of, history_of
+from backends.history.timeline.patch import Change, attributes_of, history_of
 from backends.history.timeline.vm_events import (
     LATELY_S,
     VMEvent,
@@ -32,12 +25,10 @@ from backends.history.timeline.vm_events import (
     vms_down,
 )
 from backends.model.cluster import NodeState
+from backends.model.event_kind import EventKind
 from backends.model.failures import FailedOperation, OperationError
 from backends.model.replace import replace
 from backends.model.timeline import Entry, Outage, Severity, outages
-
-_OUT_OF_TURN = "monitor-"
-"""Recurring monitors follow no decision."""
 
 
 class UngroupedEntry(Struct, frozen=True):
@@ -97,7 +88,7 @@ def ungrouped_timeline(
 
     noted = _drop_repeated_fencings(changed, fencings)
     noted += [UngroupedEntry(each, _find_input_showing(each.at, decided)) for each in fencings]
-    fenced = [each.entry for each in noted if each.entry.kind == FENCED]
+    fenced = [each.entry for each in noted if each.entry.kind is EventKind.NODE_FENCED]
     noted = [replace(e, entry=_mark_alive(e.entry, fenced, all_inputs, logged)) for e in noted]
     noted += _list_operations(inputs, fencings, decided)
 
@@ -140,8 +131,12 @@ def _drop_repeated_fencings(
     changed: Sequence[UngroupedEntry], fencings: Sequence[Entry]
 ) -> list[UngroupedEntry]:
     """Leave out the fencings that the inputs show, for nodes that the fencing history has too."""
-    fenced = {entry.node for entry in fencings if entry.kind == FENCED}
-    return [each for each in changed if each.entry.kind != FENCED or each.entry.node not in fenced]
+    fenced = {entry.node for entry in fencings if entry.kind is EventKind.NODE_FENCED}
+    return [
+        each
+        for each in changed
+        if each.entry.kind is not EventKind.NODE_FENCED or each.entry.node not in fenced
+    ]
 
 
 def _list_operations(
@@ -149,7 +144,7 @@ def _list_operations(
 ) -> list[UngroupedEntry]:
     """List the operations of VMs and the failures of other resources, with their exact times."""
     # A start waits for its decision, and perhaps for a fencing.
-    freed = [*decided, *(entry.at for entry in fencings if entry.kind == FENCED)]
+    freed = [*decided, *(entry.at for entry in fencings if entry.kind is EventKind.NODE_FENCED)]
     operations = [_date_operation(each, freed, decided) for each in vm_events(inputs)]
     operations += [
         _date_operation(each, freed, decided, quiet=True) for each in other_failures(inputs)
@@ -176,7 +171,7 @@ def _note_passing_time(
         rules = rules_on_time(before)
         if rules:
             for at in {after.at, *(at for at in events if before.at < at < after.at)}:
-                entry = Entry(at, TIME, Severity.NEUTRAL, ", or ".join(rules))
+                entry = Entry(at, EventKind.TIME, Severity.NEUTRAL, ", or ".join(rules))
                 yield UngroupedEntry(entry, number, Change(entry, quiet=True))
 
 
@@ -193,11 +188,11 @@ def _date_operation(
     when it was known, which is the end of the operation."""
     entry, failed = each.entry, each.entry.severity is Severity.BAD
     at = entry.at
-    if entry.kind == "migrated":
+    if entry.kind is EventKind.MIGRATED:
         # If it is dated by its arrival, the input that records it may follow within a second.
         at = _not_before(at, decided[: each.number])
-    elif not entry.kind.startswith(_OUT_OF_TURN):
-        at = _not_before(at, freed if entry.kind == "started" else decided)
+    elif not entry.kind.is_failed_monitor:  # Recurring monitors follow no decision.
+        at = _not_before(at, freed if entry.kind is EventKind.STARTED else decided)
     if not failed:
         return UngroupedEntry(replace(entry, at=at), each.number)
     known = max(at, min(at + (entry.took_s or 0.0), decided[each.number]))
@@ -209,7 +204,9 @@ def _date_operation(
 def _put_failures_first(noted: list[UngroupedEntry]) -> list[UngroupedEntry]:
     """If a failure and its consequence have the same time, put the failure first. The decision that
     learns of a failure also bans the VM from the node, or fences a node that could not stop it."""
-    for late in [each for each in noted if each.entry.kind in (BARRED, LOST)]:
+    for late in [
+        each for each in noted if each.entry.kind in (EventKind.BARRED, EventKind.NODE_LOST)
+    ]:
         at = noted.index(late)
         for number in range(len(noted) - 1, at, -1):
             entry = noted[number].entry
@@ -230,7 +227,13 @@ def _find_already_lost(first: TransitionInput) -> Iterator[Entry]:
                 for op in history
             )
             how = "unclean after a failed stop" if failed_stop else "already lost"
-            yield Entry(first.at, LOST, Severity.BAD, lost_text(name, first, first, how), node=name)
+            yield Entry(
+                first.at,
+                EventKind.NODE_LOST,
+                Severity.BAD,
+                lost_text(name, first, first, how),
+                node=name,
+            )
 
 
 def _mark_alive(
@@ -241,7 +244,7 @@ def _mark_alive(
 ) -> Entry:
     """Say of a lost node if it had only stalled, or was cut off. To the other nodes, that looks the
     same as a dead one."""
-    if entry.kind != LOST:
+    if entry.kind is not EventKind.NODE_LOST:
         return entry
     if stall := describe_stall(entry.node, entry.at, logged):
         return replace(entry, text=f"{entry.text}; {stall}", stall=stall)
@@ -276,7 +279,11 @@ def _list_decision_times(
     """
     if fencing.at % 1 == 0:
         return list(decided)
-    return [each.at for each in changed if each.kind == LOST and each.node == fencing.node]
+    return [
+        each.at
+        for each in changed
+        if each.kind is EventKind.NODE_LOST and each.node == fencing.node
+    ]
 
 
 def _not_before(began: float, moments: Iterable[float]) -> float:

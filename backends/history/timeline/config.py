@@ -13,6 +13,7 @@ from backends.history.inputs.transition import TransitionInput
 from backends.history.timeline.patch import Change, Part, PathPart, section
 from backends.model.cluster import Constraint, ConstraintKind
 from backends.model.commands.constraint_commands import turn_id
+from backends.model.event_kind import EventKind
 from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
 from backends.pacemaker.cib import records
@@ -24,7 +25,6 @@ from backends.pacemaker.secrets import Secrets
 from backends.pacemaker.xml import parse
 
 UTILIZATION = "utilization"
-CONFIGURATION = "configuration"
 _OWNERS = ("primitive", "group", "clone", "master", "bundle", "template", "op")
 _KINDS = {
     "instance_attributes": "parameter",
@@ -78,7 +78,8 @@ class _Configurations(Struct, frozen=True):
         yield from self._constraints()
         if self.before.maintenance is not self.after.maintenance:
             over = not self.after.maintenance
-            word, kind = ("taken out of", "maintenance-over") if over else ("put in", "maintenance")
+            word = "taken out of" if over else "put in"
+            kind = EventKind.MAINTENANCE_OVER if over else EventKind.MAINTENANCE
             text = f"the whole cluster was {word} maintenance mode"
             part = self._option("maintenance-mode")
             yield self.change(text, part, kind=kind, severity=Severity.WARNING)
@@ -88,7 +89,7 @@ class _Configurations(Struct, frozen=True):
         self,
         text: str,
         *parts: Part,
-        kind: str = CONFIGURATION,
+        kind: EventKind = EventKind.CONFIGURATION,
         severity: Severity = Severity.NEUTRAL,
         vm: str | None = None,
         node: str | None = None,
@@ -157,7 +158,7 @@ class _Configurations(Struct, frozen=True):
             said = [f"{now or 'nothing'} of {key}" for key, _, now in _different(had, has)]
             if said:
                 text = f"the capacity of {name} was changed: {' and '.join(said)}"
-                yield self.change(text, part, kind="capacity", node=name, quiet=True)
+                yield self.change(text, part, kind=EventKind.CAPACITY, node=name, quiet=True)
 
     def _constraints(self) -> Iterator[Change]:
         old = {each.id: each for each in self.before.cib.constraints}
@@ -179,15 +180,17 @@ class _Configurations(Struct, frozen=True):
                 text = f"the constraint {name} was {verb}: {_constraint_text(element)}"
                 is_turn = name == turn_id(element.get("then", ""))
                 part = _constraint(name)
-                yield self.change(text, part, kind="constraint", vm=vm, is_temporary=is_turn)
+                yield self.change(
+                    text, part, kind=EventKind.CONSTRAINT, vm=vm, is_temporary=is_turn
+                )
 
     def _set(self, constraint: Constraint) -> Change:
         ban = constraint.kind is ConstraintKind.BAN
-        verb, kind = ("banned from", "ban") if ban else ("told to run on", "prefer")
+        verb, kind = ("banned from", EventKind.BAN) if ban else ("told to run on", EventKind.PREFER)
         severity = Severity.WARNING if ban else Severity.NEUTRAL
         text = f"{constraint.vm} was {verb} {constraint.node} ({constraint.id})"
         if has_expired(constraint, self.after.at):
-            kind, severity = "constraint", Severity.NEUTRAL
+            kind, severity = EventKind.CONSTRAINT, Severity.NEUTRAL
             text = f"the constraint {constraint.id} was set, but had already expired"
         parts, vm, node = [_constraint(constraint.id)], constraint.vm, constraint.node
         for each in self.after.cib.move_bans:
@@ -214,7 +217,7 @@ class _Configurations(Struct, frozen=True):
         part = _constraint(name)
         is_own = is_move_constraint(constraint, self.before.cib.records, self.after.cib.records)
         return self.change(
-            text, part, kind="cleared", vm=vm, node=node, reason=name, is_reversal=is_own
+            text, part, kind=EventKind.CLEARED, vm=vm, node=node, reason=name, is_reversal=is_own
         )
 
     def _resources(self) -> Iterator[Change]:
@@ -241,11 +244,11 @@ class _Configurations(Struct, frozen=True):
         for name in sorted(inside):
             old, new = was.get(name), now.get(name)
             if old is None and new is not None:
-                yield self.change(f"{name} was added", part, kind="vm-added", vm=name)
+                yield self.change(f"{name} was added", part, kind=EventKind.VM_ADDED, vm=name)
             elif new is None and old is not None:
                 text = f"{name} was removed from the configuration"
                 warning = Severity.WARNING
-                yield self.change(text, part, kind="vm-removed", severity=warning, vm=name)
+                yield self.change(text, part, kind=EventKind.VM_REMOVED, severity=warning, vm=name)
             elif old is not None and new is not None:
                 yield from self._vm(old, new, part)
 
@@ -258,7 +261,7 @@ class _Configurations(Struct, frozen=True):
             yield self.change(
                 text,
                 part,
-                kind="vm-maintenance",
+                kind=EventKind.VM_MAINTENANCE,
                 severity=warning,
                 vm=name,
                 is_temporary=is_held and not was_held,
@@ -266,10 +269,10 @@ class _Configurations(Struct, frozen=True):
             )
         if old.target_role != new.target_role:
             text = f"the target role of {name} was set to {new.target_role or 'its default'}"
-            yield self.change(text, part, kind="target-role", severity=warning, vm=name)
+            yield self.change(text, part, kind=EventKind.TARGET_ROLE, severity=warning, vm=name)
         if old.utilization != new.utilization and self.after.cib.obstacles.capacity:
             text = f"{name} {_needs(dict(old.utilization), dict(new.utilization))}"
-            yield self.change(text, part, kind=UTILIZATION, vm=name)
+            yield self.change(text, part, kind=EventKind.UTILIZATION, vm=name)
 
     def _settings(
         self,

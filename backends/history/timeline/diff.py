@@ -20,6 +20,7 @@ from backends.history.timeline.patch import (
 )
 from backends.history.timeline.vm_events import active_on, list_rejoined
 from backends.model.cluster import LOST, NodeState
+from backends.model.event_kind import EventKind
 from backends.model.replace import replace
 from backends.model.text import with_reason
 from backends.model.timeline import Entry, Severity
@@ -59,16 +60,16 @@ def _changes(before: TransitionInput, after: TransitionInput) -> Iterator[Change
     yield from configured
     if not configured and author is not None and _is_changed_otherwise(before, after):
         text = "the configuration was changed"
-        entry = Entry(after.at, "configuration", Severity.NEUTRAL, text, who=author)
+        entry = Entry(after.at, EventKind.CONFIGURATION, Severity.NEUTRAL, text, who=author)
         yield Change(replace(entry, is_temporary=before.cib.records != after.cib.records))
     yield from _tickets(before, after)
     if before.quorum is not after.quorum and after.quorum is not None:
         severity = Severity.GOOD if after.quorum else Severity.BAD
         words = "the cluster has quorum again" if after.quorum else "the cluster lost quorum"
-        yield Change(Entry(after.at, "quorum", severity, words), attribute=QUORUM)
+        yield Change(Entry(after.at, EventKind.QUORUM, severity, words), attribute=QUORUM)
     if before.dc != after.dc and before.dc and after.dc:
         text = f"{after.dc} took over as DC from {before.dc}"
-        yield Change(Entry(after.at, "dc", Severity.NEUTRAL, text, node=after.dc))
+        yield Change(Entry(after.at, EventKind.DC, Severity.NEUTRAL, text, node=after.dc))
     yield from _cleaned(before, after)
     yield from _barred(before, after)
     for name, state in after.nodes.items():
@@ -95,7 +96,9 @@ def _barred(before: TransitionInput, after: TransitionInput) -> Iterator[Change]
     for (vm, node), reason in after.barred.items():
         if (vm, node) not in before.barred and after.nodes.get(node) not in GONE:
             text = with_reason(f"{vm} may not run on {node} any more", reason)
-            entry = Entry(after.at, "barred", Severity.WARNING, text, vm, node, reason=reason)
+            entry = Entry(
+                after.at, EventKind.BARRED, Severity.WARNING, text, vm, node, reason=reason
+            )
             yield Change(entry, (attributes_of(node), history_of(node, vm)))
 
 
@@ -116,7 +119,7 @@ def _cleaned(before: TransitionInput, after: TransitionInput) -> Iterator[Change
                 f"Pacemaker's {what} of {vm.id} on {node} was deleted (crm_resource --cleanup or "
                 f"--refresh does that{expiry})"
             )
-            entry = Entry(after.at, "cleaned-up", Severity.NEUTRAL, text, vm.id, node)
+            entry = Entry(after.at, EventKind.CLEANED_UP, Severity.NEUTRAL, text, vm.id, node)
             history = () if (vm.id, node) in allowed else (history_of(node, vm.id),)
             yield Change(entry, (*history, attributes_of(node)), quiet=True)
 
@@ -141,7 +144,9 @@ def _attributes(
                 now, was = (each.get(name, "not set") for each in (new, old))
                 text = f"the attribute {name} of {node} is now {now} (was {was})"
                 set_by = author if by_hand else None
-                entry = Entry(after.at, "attribute", Severity.NEUTRAL, text, node=node, who=set_by)
+                entry = Entry(
+                    after.at, EventKind.ATTRIBUTE, Severity.NEUTRAL, text, node=node, who=set_by
+                )
                 own = section("nodes", PathPart("node", "uname", node))
                 yield Change(entry, (own, attributes_of(node)), quiet=not by_hand)
 
@@ -153,7 +158,7 @@ def _tickets(before: TransitionInput, after: TransitionInput) -> Iterator[Change
             severity = Severity.GOOD if new == "granted" else Severity.WARNING
             text = f"the ticket {ticket} was {'put ' * (new == 'in standby')}{new}"
             part = (PathPart("status"), PathPart("tickets"))
-            yield Change(Entry(after.at, "ticket", severity, text), (part,))
+            yield Change(Entry(after.at, EventKind.TICKET, severity, text), (part,))
 
 
 def before_they_start(name: str, before: TransitionInput, after: TransitionInput) -> str:
@@ -183,34 +188,40 @@ def _of_node(
     leaves = name in after.node_states.leaving - before.node_states.leaving
     if leaves and new not in GONE:
         text = f"Pacemaker was told to stop on {name}"  # The node itself may stay up.
-        return Entry(at, "shutdown", Severity.WARNING, text, node=name)
+        return Entry(at, EventKind.SHUTDOWN, Severity.WARNING, text, node=name)
     if old is new and name in list_rejoined(before, after):
-        return Entry(at, "node-back", Severity.GOOD, f"{name} is back", node=name)
+        return Entry(at, EventKind.NODE_BACK, Severity.GOOD, f"{name} is back", node=name)
     if old is None or old is new:
         return None
     if new is NodeState.UNCLEAN:
-        return Entry(at, "node-lost", Severity.BAD, lost_text(name, before, after), node=name)
+        return Entry(
+            at, EventKind.NODE_LOST, Severity.BAD, lost_text(name, before, after), node=name
+        )
     if new is NodeState.OFFLINE and old is NodeState.UNCLEAN:
         took_s = at - before.at
         text = f"{name} was fenced; {after.dc or 'the DC'} noticed it within {took_s:.0f} s"
-        return Entry(at, "node-fenced", Severity.WARNING, text, node=name, took_s=took_s)
+        return Entry(at, EventKind.NODE_FENCED, Severity.WARNING, text, node=name, took_s=took_s)
     if new is NodeState.OFFLINE and name in after.node_states.unfenced:
         text = (
             f"{name} was lost and will not be fenced: its VMs start elsewhere immediately, "
             "although they may still be running there"
         )
-        return Entry(at, "node-lost", Severity.BAD, text, node=name)
+        return Entry(at, EventKind.NODE_LOST, Severity.BAD, text, node=name)
     if new is NodeState.OFFLINE:
-        return Entry(at, "node-left", Severity.WARNING, f"{name} left the cluster", node=name)
+        return Entry(
+            at, EventKind.NODE_LEFT, Severity.WARNING, f"{name} left the cluster", node=name
+        )
     if old in LOST and new not in LOST:
         word = "" if new is NodeState.ONLINE else f", {node_state_text(new)}"
-        return Entry(at, "node-back", Severity.GOOD, f"{name} is back{word}", node=name)
+        return Entry(at, EventKind.NODE_BACK, Severity.GOOD, f"{name} is back{word}", node=name)
     if new in (NodeState.STANDBY, NodeState.MAINTENANCE):
         text = f"{name} was put {node_state_text(new)}"
-        return Entry(at, new.value, Severity.WARNING, text, node=name, who=author)
+        kind = EventKind.STANDBY if new is NodeState.STANDBY else EventKind.MAINTENANCE
+        return Entry(at, kind, Severity.WARNING, text, node=name, who=author)
     if old in (NodeState.STANDBY, NodeState.MAINTENANCE) and new is NodeState.ONLINE:
         text = f"{name} was taken out of {node_state_text(old).removeprefix('in ')}"
-        return Entry(at, f"{old.value}-over", Severity.GOOD, text, node=name, who=author)
+        kind = EventKind.STANDBY_OVER if old is NodeState.STANDBY else EventKind.MAINTENANCE_OVER
+        return Entry(at, kind, Severity.GOOD, text, node=name, who=author)
     return None
 
 

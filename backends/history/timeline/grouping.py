@@ -6,34 +6,46 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 
 from backends.history.inputs.transition import TransitionInput
 from backends.history.timeline.vm_events import active_on
+from backends.model.event_kind import EventKind
 from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
 
-FENCED = "node-fenced"
-FENCING_FAILED = "fencing-failed"
-LOST = "node-lost"
-VM_DOWN = "vm-down"
-BARRED = "barred"
-UTILIZATION = "utilization"
-FAILED_STOPS = ("stop-failed", "stop-timed-out")
-ENDED = frozenset({LOST, FENCED, FENCING_FAILED, "node-left"})
+ENDED = frozenset(
+    {EventKind.NODE_LOST, EventKind.NODE_FENCED, EventKind.FENCING_FAILED, EventKind.NODE_LEFT}
+)
 """The loss of a node, and what follows from it."""
-_TAKES_VMS = frozenset({LOST, "node-left", FENCED, "standby", "shutdown"})
+_TAKES_VMS = frozenset(
+    {
+        EventKind.NODE_LOST,
+        EventKind.NODE_LEFT,
+        EventKind.NODE_FENCED,
+        EventKind.STANDBY,
+        EventKind.SHUTDOWN,
+    }
+)
 """What makes VMs leave a node."""
-_BRINGS_BACK = frozenset({"node-back", "standby-over"})
+_BRINGS_BACK = frozenset({EventKind.NODE_BACK, EventKind.STANDBY_OVER})
 """What allows VMs on a node again."""
 _OF_VM = frozenset(
-    {"prefer", "ban", "cleared", "target-role", "configuration", BARRED, UTILIZATION}
+    {
+        EventKind.PREFER,
+        EventKind.BAN,
+        EventKind.CLEARED,
+        EventKind.TARGET_ROLE,
+        EventKind.CONFIGURATION,
+        EventKind.BARRED,
+        EventKind.UTILIZATION,
+    }
 )
 """What moves, stops or starts the VM that it names."""
-_UNDECIDED = frozenset({"monitor-failed", "monitor-timed-out", "cleaned-up"})
+_UNDECIDED = frozenset(
+    {EventKind.MONITOR_FAILED, EventKind.MONITOR_TIMED_OUT, EventKind.CLEANED_UP}
+)
 """What follows from no decision of the scheduler: that it came after a change proves nothing."""
-_NEVER_COPIES = frozenset({"configuration", "target-role", UTILIZATION})
+_NEVER_COPIES = frozenset({EventKind.CONFIGURATION, EventKind.TARGET_ROLE, EventKind.UTILIZATION})
 """What restarts or stops a VM, or is written by its agent: no reason for a copy of its memory."""
-_MAKES_ROOM = frozenset({"stopped", "moved", "migrated"})
+_MAKES_ROOM = frozenset({EventKind.STOPPED, EventKind.MIGRATED})
 """What happens to other VMs when one needs more of a node's capacity."""
-COPIES = ("migrate_to-", "migrate_from-")
-"""The kinds of failed migrations begin with these."""
 _LASTS_S = 900.0
 """An effect comes at most this long after its cause: the VMs of a node stop one after the other."""
 _NOTICED_S = 30.0
@@ -78,15 +90,15 @@ def _cause(number: int, entries: Sequence[Entry], inputs: Sequence[TransitionInp
     entry = entries[number]
     if entry.kind in ENDED:
         return _newest(number, entries, lambda other: _ends(other, entry))
-    if entry.kind == VM_DOWN:
+    if entry.kind is EventKind.VM_DOWN:
         return _newest(number, entries, lambda other: _leaves_down(other, entry))
     if entry.vm is None or entry.who is not None:
         return None
-    if entry.kind == BARRED:
+    if entry.kind is EventKind.BARRED:
         return _newest(number, entries, lambda other: is_counted(other, entry))
     if entry.kind in _OF_VM | _UNDECIDED:
         return None
-    if entry.kind == "started":
+    if entry.kind is EventKind.STARTED:
         # The input right after a quick start already has the VM on its new node.
         left: Collection[str | None] = _place(entry.vm, entry.at, inputs)
     else:
@@ -102,16 +114,16 @@ def _explains(other: Entry, entry: Entry, left: Collection[str | None]) -> bool:
     if other.kind in _BRINGS_BACK:
         return other.node is not None and other.node == entry.target
     if other.vm != entry.vm:
-        return other.kind == UTILIZATION and entry.kind in _MAKES_ROOM
-    if other.kind == "prefer":
+        return other.kind is EventKind.UTILIZATION and entry.kind in _MAKES_ROOM
+    if other.kind is EventKind.PREFER:
         return entry.target == other.node if entry.target else entry.node != other.node
-    if other.kind == BARRED and entry.severity is Severity.BAD:
+    if other.kind is EventKind.BARRED and entry.severity is Severity.BAD:
         return False
-    if other.kind in ("ban", BARRED):
+    if other.kind in (EventKind.BAN, EventKind.BARRED):
         return other.node in left
-    if other.kind in _NEVER_COPIES and entry.kind.startswith(COPIES):
+    if other.kind in _NEVER_COPIES and entry.kind.is_failed_migration:
         return False
-    if other.kind == "configuration" and (other.is_temporary or entry.kind.startswith("migrat")):
+    if other.kind is EventKind.CONFIGURATION and (other.is_temporary or entry.kind.is_of_migration):
         return False  # vmferry writes its settings together with the constraint of a move.
     return other.kind in _OF_VM or other.severity is Severity.BAD
 
@@ -120,10 +132,13 @@ def _ends(other: Entry, entry: Entry) -> bool:
     """Whether `other` explains why a node was fenced or has gone: it was lost, could not stop a VM,
     or had been fenced."""
     before = (
-        {LOST, *FAILED_STOPS} if entry.kind in (FENCED, FENCING_FAILED) else {*FAILED_STOPS, FENCED}
+        {EventKind.NODE_LOST}
+        if entry.kind in (EventKind.NODE_FENCED, EventKind.FENCING_FAILED)
+        else {EventKind.NODE_FENCED}
     )
-    before |= {"shutdown"} if entry.kind == "node-left" else set()
-    return other.node == entry.node and other.kind in before | ({LOST} - {entry.kind})
+    before |= {EventKind.SHUTDOWN} if entry.kind is EventKind.NODE_LEFT else set()
+    before |= {EventKind.NODE_LOST} - {entry.kind}
+    return other.node == entry.node and (other.kind.is_failed_stop or other.kind in before)
 
 
 def _leaves_down(other: Entry, entry: Entry) -> bool:
@@ -138,16 +153,16 @@ def is_counted(other: Entry, entry: Entry) -> bool:
 
 def follows_from_failure(entry: Entry, failure: Entry) -> bool:
     """Whether a ban of a VM from a node, or the loss of a node, follows from this failure."""
-    if entry.kind == BARRED:
+    if entry.kind is EventKind.BARRED:
         return is_counted(failure, entry)
-    return failure.node == entry.node and failure.kind in FAILED_STOPS
+    return failure.node == entry.node and failure.kind.is_failed_stop
 
 
 def _end_lost(number: int, entries: Sequence[Entry], causes: Sequence[int | None]) -> int | None:
     """The index of the entry that made a migration fail: its source or target was lost meanwhile,
     for no known reason. That may be known a little later than the failure."""
     entry = entries[number]
-    if entry.severity is not Severity.BAD or not entry.kind.startswith(COPIES):
+    if entry.severity is not Severity.BAD or not entry.kind.is_failed_migration:
         return None
     began = entry.at - (entry.took_s or 0) - _SLACK_S
     return next(

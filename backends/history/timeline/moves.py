@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from backends.history.timeline.grouping import COPIES
+from backends.model.event_kind import EventKind
 from backends.model.replace import replace
 from backends.model.timeline import Entry
 
 _AROUND_S = 60.0
-_ENDED_BY = {"prefer": ("prefer", "cleared"), "vm-maintenance": ("vm-maintenance",)}
+_ENDED_BY = {
+    EventKind.PREFER: (EventKind.PREFER, EventKind.CLEARED),
+    EventKind.VM_MAINTENANCE: (EventKind.VM_MAINTENANCE,),
+}
 """The temporary settings that matter if they stay, with the kinds of entries that end them."""
 
 
@@ -38,10 +41,10 @@ def _find_left_behind(entries: Iterable[Entry]) -> set[Entry]:
 
 
 def _ends(later: Entry, setting: Entry) -> bool:
-    if later.kind == "cleared" and later.node != setting.node:
+    if later.kind is EventKind.CLEARED and later.node != setting.node:
         return False  # That is a ban.
-    if later.kind == "constraint":  # A preference that has expired may be put back too.
-        return later.is_reversal and setting.kind == "prefer"
+    if later.kind is EventKind.CONSTRAINT:  # A preference that has expired may be put back too.
+        return later.is_reversal and setting.kind is EventKind.PREFER
     return later.kind in _ENDED_BY[setting.kind]
 
 
@@ -55,14 +58,16 @@ def _without_temporary(entries: Iterable[Entry], left_behind: set[Entry]) -> Ite
             yield replace(entry, effects=effects)
             continue
         for effect in effects:
-            yield replace(effect, who=entry.who) if effect.kind == "migrated" else effect
+            yield replace(effect, who=entry.who) if effect.kind is EventKind.MIGRATED else effect
 
 
 def _begins_move(setting: Entry) -> bool:
     """Whether it is the constraint of a move, or a safeguard that was written together with it."""
-    if setting.kind == "prefer":
+    if setting.kind is EventKind.PREFER:
         return not setting.is_reversal
-    are_migrations = all(each.kind.startswith(("migrated", *COPIES)) for each in setting.effects)
+    are_migrations = all(
+        each.kind is EventKind.MIGRATED or each.kind.is_failed_migration for each in setting.effects
+    )
     return setting.is_of_migration and are_migrations
 
 
@@ -71,7 +76,7 @@ def _fold_moves_by_hand(entries: Sequence[Entry]) -> tuple[Entry, ...]:
     folded = dict(enumerate(entries))
     for number, entry in enumerate(entries):
         outcome = [(each.kind, each.vm) for each in entry.all()]
-        if outcome != [("prefer", entry.vm), ("migrated", entry.vm)]:
+        if outcome != [(EventKind.PREFER, entry.vm), (EventKind.MIGRATED, entry.vm)]:
             continue
         migration = entry.effects[0]
         removals = [n for n, each in folded.items() if n > number and _clears(each, migration)]
@@ -83,7 +88,7 @@ def _fold_moves_by_hand(entries: Sequence[Entry]) -> tuple[Entry, ...]:
 
 def _clears(entry: Entry, migration: Entry) -> bool:
     """Whether it removes the constraint of the move right after it, without any effect."""
-    if (entry.kind, entry.vm, entry.node) != ("cleared", migration.vm, migration.target):
+    if (entry.kind, entry.vm, entry.node) != (EventKind.CLEARED, migration.vm, migration.target):
         return False
     ended_at = migration.at + (migration.took_s or 0.0)
     return entry.at <= ended_at + _AROUND_S and not entry.effects

@@ -15,24 +15,19 @@ from backends.history.inputs.guest_ends import Ends, GuestEnd, end_of
 from backends.history.inputs.logged_times import Logged, LoggedTime
 from backends.history.inputs.partitions import GONE, WENT_ON_ALONE
 from backends.history.inputs.transition import TransitionInput
-from backends.history.timeline.grouping import FENCED, LOST
 from backends.history.timeline.vm_events import DID_NOT_RUN, POWER_CUT, active_on
 from backends.model.cluster import Operation
+from backends.model.event_kind import EventKind
 from backends.model.replace import replace
 from backends.model.text import span_text
 from backends.model.timeline import Entry, Outage, OutageKind, Severity
 
-_LEFT = "node-left"
-_LOSES = frozenset({LOST, _LEFT, FENCED})
+_LOSES = frozenset({EventKind.NODE_LOST, EventKind.NODE_LEFT, EventKind.NODE_FENCED})
 """A node that has left may have been fenced without a record, or may still run its guests."""
-_MOVES = frozenset({"migrated", "migration-open"})
+_MOVES = frozenset({EventKind.MIGRATED, EventKind.MIGRATION_OPEN})
 _UP = frozenset({"start", "migrate_from", "monitor"})
 _SLACK_S = 1.5
 """Operation histories have whole seconds."""
-_STOPPED = "stopped"
-_START_FAILED = frozenset({"start-failed", "start-timed-out"})
-_NEEDS_GUEST = ("migrate_to-", "migrate_from-", "monitor-", "stop-")
-"""The failures that the end of a guest can cause."""
 
 NOTICED_S = 120.0
 """Corosync's timeouts and the election of a DC rarely take longer."""
@@ -60,7 +55,7 @@ def with_outages(
     for vm, numbers in own.items():
         guest = _Guest(vm, inputs)
         for place, number in enumerate(numbers):
-            if entries[number].kind.startswith(_NEEDS_GUEST):
+            if _needs_guest(entries[number].kind):
                 earlier = [entries[each] for each in numbers[:place]]
                 how = guest.describe_end_before(entries[number], earlier, ends.get(vm, ()))
                 told[number] = replace(entries[number], guest_end=how)
@@ -78,7 +73,9 @@ def with_outages(
 
 def _find_arrival(own: Sequence[Entry], outage: Outage) -> float | None:
     """Return when the guest was last started on the node of an outage, or migrated there."""
-    arrivals = (e for e in own if e.kind in ("started", *_MOVES) and e.target == outage.node)
+    arrivals = (
+        e for e in own if e.kind in (EventKind.STARTED, *_MOVES) and e.target == outage.node
+    )
     return max((each.at for each in arrivals if each.at < outage.began), default=None)
 
 
@@ -89,12 +86,17 @@ def _attach_outage(entry: Entry, outage: Outage, end: GuestEnd | None, *, restar
         return entry
     if _was_found_dead(entry) and end is not None and end.text is not None:
         entry = replace(entry, text=f"{entry.text}; {end.text}", guest_end=end.text)
-    elif entry.kind == _STOPPED and end is not None and end.text and end.at < int(outage.noticed):
+    elif (
+        entry.kind is EventKind.STOPPED
+        and end is not None
+        and end.text
+        and end.at < int(outage.noticed)
+    ):
         earlier = f"before that, {end.text}"
         entry = replace(entry, text=f"{entry.text}; {earlier}", reason=earlier, guest_end=end.text)
     elif end is not None and end.was_abrupt and end.at <= outage.noticed + _SLACK_S:
         entry = replace(entry, guest_end=end.text)
-    if entry.kind != "started" or outage.wanted:
+    if entry.kind is not EventKind.STARTED or outage.wanted:
         return replace(entry, outage=outage)
     text, down = entry.text, f"its guest was down for {span_text(outage.printed_s)}"
     reason = None
@@ -120,7 +122,7 @@ class _Down:
     numbers: list[int]
     restarts: int | None = None
     """The index of the start that was a restart on the same node."""
-    signs: frozenset[str] = frozenset()
+    signs: frozenset[EventKind] = frozenset()
     """The kinds of events in which its node has gone."""
 
 
@@ -149,14 +151,19 @@ class _Guest:
                     down.signs |= {entry.kind}
             elif entry.kind in _MOVES:
                 place = entry.target
-            elif entry.kind == "started":
+            elif entry.kind is EventKind.STARTED:
                 down = down or self._infer_reboot(number, entry, place)
                 if down is not None:
                     down.numbers.append(number)
                     yield self._end_outage(down, entry.at + (entry.took_s or 0.0))
                 place, down = entry.target, None
             elif _shows_guest_down(entry):
-                if down and not down.numbers and down.signs == {_LEFT} and _was_found_dead(entry):
+                if (
+                    down
+                    and not down.numbers
+                    and down.signs == {EventKind.NODE_LEFT}
+                    and _was_found_dead(entry)
+                ):
                     down = None  # Nothing says that it ended with its node.
                 down = down or self._begin_from_event(entry, place)
                 if down is not None:
@@ -191,7 +198,7 @@ class _Guest:
 
     def _begin_from_event(self, entry: Entry, place: str | None) -> _Down | None:
         """Begin the outage of which this event is the first sign; `None` if it begins none."""
-        if entry.kind == _STOPPED:
+        if entry.kind is EventKind.STOPPED:
             if self._runs_elsewhere(entry, place):
                 return None  # After a failed migration, Pacemaker stops the target too.
             if place is None and self._has_only_failed(entry):
@@ -199,7 +206,7 @@ class _Guest:
             return self._begin_outage(OutageKind.STOPPED, entry.node, entry.at)
         if _was_found_dead(entry):
             return self._begin_outage(OutageKind.ENDED, entry.node, entry.at)
-        if entry.kind in _START_FAILED:
+        if entry.kind.is_failed_start:
             stopped = self._infer_stop(OutageKind.STOPPED, entry, place)
             return stopped or self._begin_outage(OutageKind.NOT_STARTED, entry.node, entry.at)
         return None
@@ -241,12 +248,15 @@ class _Guest:
         `earlier`: the events of the VM before the failure."""
         began = failure.at - (failure.took_s or 0.0) - _SLACK_S
         since = self.up_since(failure.node, failure.at) or began
-        if failure.kind.startswith("migrate_from-"):
+        if failure.kind.is_failed_arrival:
             since = max(since, began)  # Earlier ends there are those of earlier stays.
         for each in earlier:
-            if each.kind in ("started", "migrated", _STOPPED) or each.kind.startswith("stop-"):
+            if (
+                each.kind in (EventKind.STARTED, EventKind.MIGRATED, EventKind.STOPPED)
+                or each.kind.is_failed_stop
+            ):
                 since = max(since, each.at + (each.took_s or 0.0) + _SLACK_S)
-        orderly_until = began if failure.kind.startswith("stop-") else failure.at
+        orderly_until = began if failure.kind.is_failed_stop else failure.at
         for end in reversed(ends):
             until = failure.at + _SLACK_S if end.was_abrupt else orderly_until
             if end.node == failure.node and since < end.at <= until:
@@ -269,7 +279,7 @@ class _Guest:
         """Begin an outage. It is wanted if the VM's target role was Stopped at that time."""
         before = self._find_input_before(at + _SLACK_S)
         vm = next((each for each in before.cib.vms if each.id == self.vm), None) if before else None
-        wanted = vm is not None and (vm.target_role or "").casefold() == _STOPPED
+        wanted = vm is not None and (vm.target_role or "").casefold() == "stopped"
         return _Down(Outage(self.vm, node, kind, at, wanted=wanted), [])
 
     def _end_outage(self, down: _Down, ended: float) -> _Down:
@@ -294,17 +304,26 @@ class _Guest:
 def _may_have_run_on(down: _Down, node: str) -> bool:
     """Return whether the guest only seemed to be down, because this node was away, unfenced."""
     is_its_loss = down.outage.kind is OutageKind.LOST and down.outage.node == node
-    return is_its_loss and FENCED not in down.signs and not down.numbers
+    return is_its_loss and EventKind.NODE_FENCED not in down.signs and not down.numbers
 
 
 def _shows_guest_down(entry: Entry) -> bool:
     """Return whether the guest does not run after this event of its VM."""
-    return entry.kind in (_STOPPED, "vm-down", *_START_FAILED) or _was_found_dead(entry)
+    return (
+        entry.kind in (EventKind.STOPPED, EventKind.VM_DOWN)
+        or entry.kind.is_failed_start
+        or _was_found_dead(entry)
+    )
+
+
+def _needs_guest(kind: EventKind) -> bool:
+    """Whether it is a failure that the end of a guest can cause."""
+    return kind.is_failed_migration or kind.is_failed_monitor or kind.is_failed_stop
 
 
 def _was_found_dead(entry: Entry) -> bool:
     """Return whether a monitor found that the guest had ended, without Pacemaker's doing."""
-    return entry.kind == "monitor-failed" and (entry.reason or "").startswith(DID_NOT_RUN)
+    return entry.kind is EventKind.MONITOR_FAILED and (entry.reason or "").startswith(DID_NOT_RUN)
 
 
 def exact(
@@ -336,7 +355,9 @@ def _date_by_node_loss(
     heard = [e.at for e in tokens if e.node != outage.node and e.at <= (fenced or noticed)]
     last = max(heard, default=-inf)
     # There is no loss if the node was fenced as a member of the cluster.
-    losses = [e for e in of_nodes if (e.kind, e.node, e.at) == (LOST, outage.node, noticed)]
+    losses = [
+        e for e in of_nodes if (e.kind, e.node, e.at) == (EventKind.NODE_LOST, outage.node, noticed)
+    ]
     missed_token = any(e.node == outage.node and abs(e.at - last) <= _ROUND_S for e in tokens)
     if missed_token or any(each.stall or each.reason == WENT_ON_ALONE for each in losses):
         return outage if fenced is None else replace(outage, began=fenced, recorded=noticed)
@@ -352,7 +373,7 @@ def _find_fencing_time(
     """Return when the guest's node was fenced during the outage, if it was."""
     for each in of_nodes:
         during = outage.began <= each.at <= (outage.ended or each.at)
-        if during and (each.kind, each.node) == (FENCED, outage.node):
+        if during and (each.kind, each.node) == (EventKind.NODE_FENCED, outage.node):
             return _find_logged_time(Logged.FENCED, outage.node, each.at, logged)
     return None
 

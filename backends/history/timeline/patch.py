@@ -32,8 +32,6 @@ Part = tuple[PathPart, ...]
 """The way from the root of a CIB to one of its elements."""
 
 QUORUM = "have-quorum"
-TIME = "time"
-"""The kind of a change that consists of nothing but the time that has passed."""
 _NOW = "execution-date"
 
 

@@ -13,6 +13,7 @@ from msgspec import Struct
 from backends.history.inputs.partitions import GONE
 from backends.history.inputs.transition import TransitionInput
 from backends.model.cluster import NodeState, Operation
+from backends.model.event_kind import EventKind
 from backends.model.failures import FailedOperation, cite
 from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
@@ -106,7 +107,7 @@ def _find_erased_stops(inputs: Sequence[TransitionInput]) -> Iterator[VMEvent]:
                 continue
             if not active_on(after, vm):
                 text = f"{vm} was stopped on {node}"
-                entry = Entry(before.at, "stopped", Severity.WARNING, text, vm, node)
+                entry = Entry(before.at, EventKind.STOPPED, Severity.WARNING, text, vm, node)
                 yield VMEvent(entry, number, vm)
 
 
@@ -130,7 +131,9 @@ def _find_unwatched_ends(vm: str, inputs: Sequence[TransitionInput]) -> Iterator
         if is_probed and _is_unmanaged(last_seen, vm, place):
             text = f"a probe found that {vm} was no longer running on {place}"
             at = max(there[0].at or each.at, last_seen.at)
-            entry = Entry(at, "monitor-failed", Severity.BAD, text, vm, place, reason=DID_NOT_RUN)
+            entry = Entry(
+                at, EventKind.MONITOR_FAILED, Severity.BAD, text, vm, place, reason=DID_NOT_RUN
+            )
             end = VMEvent(entry, number, vm)
         last_seen = None
     if end is not None:
@@ -232,7 +235,7 @@ def _migrated(vm: str, left: Operation, came: Operation | None) -> Entry:
     if came is None or came.at is None or not came.succeeded:
         return Entry(
             at,
-            "migration-open",
+            EventKind.MIGRATION_OPEN,
             Severity.WARNING,
             f"{vm} was migrating {way}, but its arrival is not recorded",
             *(vm, left.node, left.target),
@@ -240,7 +243,9 @@ def _migrated(vm: str, left: Operation, came: Operation | None) -> Entry:
         )
     took_s = came.at + came.exec_ms / 1000 - at
     text = f"{vm} migrated {way} in {took_s:.0f} s"
-    return Entry(at, "migrated", Severity.GOOD, text, vm, left.node, left.target, took_s=took_s)
+    return Entry(
+        at, EventKind.MIGRATED, Severity.GOOD, text, vm, left.node, left.target, took_s=took_s
+    )
 
 
 def _arrived(vm: str, came: Operation) -> Entry:
@@ -248,7 +253,7 @@ def _arrived(vm: str, came: Operation) -> Entry:
     with its history, or has overwritten its `migrate_to` (before Pacemaker 2.1.5)."""
     text = f"{vm} migrated {came.source or '?'} → {came.node}"
     at = (came.at or 0.0) + came.exec_ms / 1000
-    return Entry(at, "migrated", Severity.GOOD, text, vm, came.source, came.node)
+    return Entry(at, EventKind.MIGRATED, Severity.GOOD, text, vm, came.source, came.node)
 
 
 def _started_or_stopped(vm: VMResource, operation: Operation) -> Entry:
@@ -263,7 +268,7 @@ def _started_or_stopped(vm: VMResource, operation: Operation) -> Entry:
         reason = f"it did not shut down within {limit_s:.0f} s, and {POWER_CUT}"
     return Entry(
         operation.at or 0.0,
-        verb,
+        EventKind.STARTED if started else EventKind.STOPPED,
         Severity.NEUTRAL if started else Severity.WARNING,
         f"{text}: {reason}" if reason else text,
         vm.id,
@@ -278,7 +283,7 @@ def _failed(vm: str, operation: Operation, number: int) -> VMEvent:
     at, took_s, reason = operation.at or 0.0, operation.exec_ms / 1000, _failure_reason(operation)
     entry = Entry(
         at,
-        f"{operation.task}-{'timed-out' if operation.status == TIMED_OUT else 'failed'}",
+        EventKind.of_failure(operation.task, timed_out=operation.status == TIMED_OUT),
         Severity.BAD,
         failure_text(vm, operation),
         vm,
@@ -357,7 +362,7 @@ def vms_down(inputs: Sequence[TransitionInput]) -> Iterator[Entry]:
         if lost is not None:
             at, node = lost
             text = f"{vm.id} was on {node}, and has not been started elsewhere"
-            yield Entry(at, "vm-down", Severity.BAD, text, vm.id, node)
+            yield Entry(at, EventKind.VM_DOWN, Severity.BAD, text, vm.id, node)
 
 
 def _lost(vm: str, inputs: Sequence[TransitionInput]) -> tuple[float, str] | None:

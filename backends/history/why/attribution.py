@@ -21,6 +21,7 @@ from backends.history.why.causes import Decisions
 from backends.journal.authorship import credit, with_abort
 from backends.journal.format import Note
 from backends.journal.store import Journal
+from backends.model.event_kind import EventKind
 from backends.model.replace import replace
 from backends.model.report import current_time
 from backends.model.timeline import Entry, Severity, outages
@@ -39,7 +40,9 @@ class ExplainedTimeline(Struct, frozen=True):
 
     entries: tuple[Entry, ...] = ()
     inputs: Sequence[TransitionInput] = ()
-    decided: Mapping[tuple[str | None, str, float], TransitionInput] = field(default_factory=dict)
+    decided: Mapping[tuple[str | None, EventKind, float], TransitionInput] = field(
+        default_factory=dict
+    )
 
     def decision_on(self, event: Entry) -> TransitionInput | None:
         return self.decided.get((event.vm, event.kind, event.at))
@@ -81,7 +84,7 @@ async def read_events(
 def _with_abort(event: UngroupedEntry, sent: Sequence[Note]) -> UngroupedEntry:
     """Reword the failure that Pacemaker records for a migration which vmferry has aborted."""
     entry, error = event.entry, event.entry.error
-    if entry.kind != "migrate_to-failed" or error is None:
+    if entry.kind is not EventKind.MIGRATE_TO_FAILED or error is None:
         return event
     if not replace(error, operation=with_abort(error.operation, sent)).is_own_abort:
         return event

@@ -16,9 +16,10 @@ from msgspec import Struct
 from backends.history.inputs.transition import TransitionInput
 from backends.history.record import ClusterHistory
 from backends.history.timeline.builder import UngroupedEntry, UngroupedTimeline
-from backends.history.timeline.grouping import COPIES, ENDED
-from backends.history.timeline.patch import TIME, with_changes
+from backends.history.timeline.grouping import ENDED
+from backends.history.timeline.patch import with_changes
 from backends.model.errors import Unknown, VmferryError
+from backends.model.event_kind import EventKind
 from backends.model.plan import Action, ActionKind
 from backends.model.timeline import Entry, Severity
 
@@ -35,16 +36,16 @@ _STOPS = frozenset({ActionKind.STOP, ActionKind.RECOVER, ActionKind.RESTART, Act
 _STARTS = frozenset({ActionKind.START, ActionKind.RECOVER, ActionKind.RESTART, ActionKind.MOVE})
 _COPIES = frozenset({ActionKind.MIGRATE})
 _DECIDED = {
-    "started": _STARTS,
-    "stopped": _STOPS,
-    "migrated": _COPIES,
-    "migration-open": _COPIES,
-    "start-failed": _STARTS,
-    "start-timed-out": _STARTS,
-    "stop-failed": _STOPS | _COPIES,
-    "stop-timed-out": _STOPS | _COPIES,
-    "migrate_to-failed": _COPIES,
-    "migrate_to-timed-out": _COPIES,
+    EventKind.STARTED: _STARTS,
+    EventKind.STOPPED: _STOPS,
+    EventKind.MIGRATED: _COPIES,
+    EventKind.MIGRATION_OPEN: _COPIES,
+    EventKind.START_FAILED: _STARTS,
+    EventKind.START_TIMED_OUT: _STARTS,
+    EventKind.STOP_FAILED: _STOPS | _COPIES,
+    EventKind.STOP_TIMED_OUT: _STOPS | _COPIES,
+    EventKind.MIGRATE_TO_FAILED: _COPIES,
+    EventKind.MIGRATE_TO_TIMED_OUT: _COPIES,
 }
 """The decisions that lead to each kind of event."""
 
@@ -98,7 +99,7 @@ class Decisions:
         """Whether a migration failed with its source or target. Then it does not matter why the
         scheduler had decided on it."""
         noted = self._draft.noted
-        failed = noted[event].entry.kind.startswith(COPIES)
+        failed = noted[event].entry.kind.is_failed_migration
         return failed and cause is not None and noted[cause].entry.kind in ENDED
 
     def _is_asked(self, entry: Entry) -> bool:
@@ -121,7 +122,7 @@ class Decisions:
 
     def _decision_before(self, entry: Entry) -> int:
         """The index of the last input before the event; −1 if there is none."""
-        failed = entry.kind.endswith(("-failed", "-timed-out"))
+        failed = entry.kind.is_failure
         began = entry.at - (entry.took_s or 0.0) if failed else entry.at
         number = bisect_right(self._times, began + (_SLACK_S if failed else 0.0)) - 1
         last = len(self._times) - 1
@@ -150,7 +151,7 @@ class Decisions:
         a later one."""
         return any(
             each.vm == event.vm
-            and each.kind == "started"
+            and each.kind is EventKind.STARTED
             and self._times[number] <= each.at < event.at
             for each in self._draft.entries
         )
@@ -162,7 +163,9 @@ class Decisions:
         flipped = [
             n
             for n, each in enumerate(self._draft.noted)
-            if each.entry.kind == TIME and each.number == number + 1 and each.entry.at <= entry.at
+            if each.entry.kind is EventKind.TIME
+            and each.number == number + 1
+            and each.entry.at <= entry.at
         ]
         then = self._draft.inputs[number]
         for cause in (*(n for n in flipped if n in self._at_time), *flipped[-1:]):
@@ -221,7 +224,7 @@ class Decisions:
         if key not in self._asked:
             before, after = (self._draft.inputs[number] for number in span)
             old, new = (after, before) if reverted else (before, after)
-            at = new.at if change.entry.kind == TIME else old.at
+            at = new.at if change.entry.kind is EventKind.TIME else old.at
             cib = with_changes(old.text, new.text, [change], at)
             self._asked[key] = await self._decide(old, cib)
         return self._asked[key]
@@ -249,7 +252,7 @@ class Decisions:
 
 
 def _can_cause(each: UngroupedEntry, decided_at: float) -> bool:
-    if each.entry.kind == TIME:
+    if each.entry.kind is EventKind.TIME:
         return each.entry.at == decided_at
     return each.change is not None and bool(each.change.parts or each.change.attribute)
 
@@ -269,6 +272,6 @@ def _is_there(action: Action, entry: Entry) -> bool:
     target."""
     if entry.target is not None:
         return action.target in (None, entry.target) or action.kind is ActionKind.RECOVER
-    if entry.kind.startswith("start-"):
+    if entry.kind.is_failed_start:
         return action.target in (None, entry.node) or action.kind is ActionKind.RECOVER
     return action.source in (None, entry.node)

@@ -7,15 +7,9 @@ from math import inf
 
 from msgspec import Struct
 
-from backends.history.timeline.grouping import (
-    ENDED,
-    FAILED_STOPS,
-    FENCED,
-    FENCING_FAILED,
-    LOST,
-    VM_DOWN,
-)
+from backends.history.timeline.grouping import ENDED
 from backends.history.timeline.moves import is_safeguard
+from backends.model.event_kind import EventKind
 from backends.model.timeline import Entry, Outage, OutageKind, Severity, outages
 
 CausalChain = tuple[Entry, ...]
@@ -25,15 +19,15 @@ _SAME_S = 120.0
 """An event that was seen live is recorded within this time."""
 _SLACK_S = 1.5
 _MINUTE_S = 60.0
-_STANDBY = ("standby", "standby-over")
-LOSSES = (LOST, FENCED, FENCING_FAILED)
+_STANDBY = (EventKind.STANDBY, EventKind.STANDBY_OVER)
+LOSSES = (EventKind.NODE_LOST, EventKind.NODE_FENCED, EventKind.FENCING_FAILED)
 
 
 class EventRef(Struct, frozen=True):
     """Refers to one event: a timeline entry, or what was seen of it live."""
 
     at: float
-    kind: str
+    kind: EventKind
 
     def is_exactly(self, entry: Entry) -> bool:
         return (entry.at, entry.kind) == (self.at, self.kind)
@@ -59,7 +53,9 @@ def chain_of(
         way = _nearest(ways, own, subject, meant)
     else:
         # That one of its VMs is still down says less of a node than its own loss.
-        own = [way for way in own if way[-1].kind != "vm-down" or way[-1].vm == subject] or own
+        own = [
+            way for way in own if way[-1].kind is not EventKind.VM_DOWN or way[-1].vm == subject
+        ] or own
         asked = own if near is None else _at_time(own, near)
         way = _worst_event(own, _find_losses(own, asked, subject) or asked, subject)
     return (*_conditions(way, entries), *way) if way else ()
@@ -103,7 +99,11 @@ def _find_losses(
 def _is_only_unclean(way: CausalChain) -> bool:
     """Whether a node counts as lost only because a stop had failed, and was then fenced for it."""
     is_fenced = any(each.kind in LOSSES for each in way[-1].effects)
-    return way[-1].kind == LOST and is_fenced and any(each.kind in FAILED_STOPS for each in way)
+    return (
+        way[-1].kind is EventKind.NODE_LOST
+        and is_fenced
+        and any(each.kind.is_failed_stop for each in way)
+    )
 
 
 def _covers(outage: Outage | None, at: float) -> bool:
@@ -147,10 +147,10 @@ def _worst_event(
 
 def _without_ends_of_moves(ways: Sequence[CausalChain]) -> Iterator[CausalChain]:
     """The removal of a constraint or a safeguard right after a move is part of that move."""
-    moves = [way[-1] for way in ways if way[-1].kind in ("migrated", "moved")]
+    moves = [way[-1] for way in ways if way[-1].kind is EventKind.MIGRATED]
     for way in ways:
         last = way[-1]
-        if not (last.kind == "cleared" or is_safeguard(last)) or not any(
+        if not (last.kind is EventKind.CLEARED or is_safeguard(last)) or not any(
             move.vm == last.vm and 0 <= last.at - move.at <= (move.took_s or 0) + _MINUTE_S
             for move in moves
         ):
@@ -189,16 +189,18 @@ def _conditions(way: CausalChain, entries: Sequence[Entry]) -> Iterator[Entry]:
     outage = event.outage
     lost = _loss(outage, entries) if outage is not None else None
     stayed_down = lost is not None and lost not in way
-    if event.kind != VM_DOWN and not stayed_down:
+    if event.kind is not EventKind.VM_DOWN and not stayed_down:
         return
     began = outage.noticed if outage is not None else event.at
     every = [entry for top in entries for entry in top.all() if entry.at <= began + _SLACK_S]
     left: dict[tuple[str | None, bool], Entry] = {}
     for each in sorted(every, key=lambda entry: entry.at):
         barrier = each.node, each.kind in _STANDBY
-        if each.kind == "standby" or (each.kind == "ban" and each.vm == event.vm):
+        if each.kind is EventKind.STANDBY or (each.kind is EventKind.BAN and each.vm == event.vm):
             left[barrier] = each
-        elif each.kind == "standby-over" or (each.kind == "cleared" and each.vm == event.vm):
+        elif each.kind is EventKind.STANDBY_OVER or (
+            each.kind is EventKind.CLEARED and each.vm == event.vm
+        ):
             left.pop(barrier, None)
     yield from (each for each in left.values() if each not in way)
     if stayed_down and lost is not None:
@@ -214,7 +216,7 @@ def _loss(outage: Outage, entries: Sequence[Entry]) -> Entry | None:
         (
             each
             for each in every
-            if each.kind == LOST
+            if each.kind is EventKind.NODE_LOST
             and each.node == outage.node
             and abs(each.at - outage.noticed) <= _SLACK_S
         ),

@@ -16,6 +16,7 @@ from backends.history.timeline.config import is_kept_from_migrating
 from backends.history.timeline.vm_events import active_on
 from backends.model.cluster import Constraint
 from backends.model.commands import constraint_commands, resource_commands
+from backends.model.event_kind import EventKind
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.text import all_of
 from backends.model.timeline import Entry
@@ -24,7 +25,6 @@ from backends.pacemaker.xml import number, parse, truth
 
 ENDS_GUEST = frozenset({ActionKind.STOP, ActionKind.RECOVER, ActionKind.RESTART, ActionKind.MOVE})
 _STARTS = frozenset({ActionKind.START, ActionKind.RECOVER, ActionKind.RESTART, ActionKind.MOVE})
-TIMED_OUT = "migrate_to-timed-out"
 
 
 class Counterfactual(Struct, frozen=True):
@@ -114,7 +114,7 @@ def _of_the_living(
             caveat="a busier guest needs longer, and Pacemaker's other actions have to wait for it",
         )
     for each in chain:
-        if each.kind == "cleared" and each.vm == vm.id and each.node and _prefers(each):
+        if each.kind is EventKind.CLEARED and each.vm == vm.id and each.node and _prefers(each):
             what = f"with {each.reason} kept until it had arrived"
             yield Counterfactual(what, (constraint_commands.move(vm.id, each.node),))
 
@@ -175,7 +175,7 @@ def _interleave(root: etree._Element, clone: str) -> bool:
 
 
 def _timed_out(entry: Entry, vm: str) -> bool:
-    return entry.kind == TIMED_OUT and entry.vm == vm
+    return entry.kind is EventKind.MIGRATE_TO_TIMED_OUT and entry.vm == vm
 
 
 def _prefers(cleared: Entry) -> bool:

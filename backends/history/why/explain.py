@@ -22,7 +22,6 @@ from backends.history.why.chain import (
 )
 from backends.history.why.counterfactuals import (
     ENDS_GUEST,
-    TIMED_OUT,
     Case,
     Counterfactual,
     slowest_copy_s,
@@ -35,6 +34,7 @@ from backends.history.why.text import doubts_about, find_guest_end, outage_of, s
 from backends.journal.store import Journal
 from backends.model.cluster import NodeState
 from backends.model.errors import VmferryError
+from backends.model.event_kind import EventKind
 from backends.model.explanation import Alternative, Explanation
 from backends.model.failures import cite
 from backends.model.names import resolve
@@ -117,7 +117,9 @@ async def explain_in(
 
 def _waited_for_its_node(outage: Outage, event: Entry) -> bool:
     """Whether a VM was lost with its node, and no other node has started it."""
-    started = [each for each in event.all() if each.kind == "started" and each.vm == outage.vm]
+    started = [
+        each for each in event.all() if each.kind is EventKind.STARTED and each.vm == outage.vm
+    ]
     elsewhere = any(each.node != outage.node for each in started)
     return outage.kind is OutageKind.LOST and not elsewhere
 
@@ -198,7 +200,9 @@ async def _planned(
 
 def _unproven(chain: Sequence[Entry], slowest_s: float | None) -> Iterator[str]:
     for each in chain:
-        if each.kind == TIMED_OUT and (slowest_s is None or slowest_s < (each.took_s or 0)):
+        if each.kind is EventKind.MIGRATE_TO_TIMED_OUT and (
+            slowest_s is None or slowest_s < (each.took_s or 0)
+        ):
             yield (
                 "whether a longer timeout would have helped: no successful migration that took as "
                 "long is recorded"

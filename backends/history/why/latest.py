@@ -12,6 +12,7 @@ from backends.history.why.attribution import explain_timeline
 from backends.history.why.explain import explain, explain_in
 from backends.journal.store import Journal
 from backends.model.errors import VmferryError
+from backends.model.event_kind import EventKind
 from backends.model.explanation import AFTER_S, BEFORE_S, Explanation
 from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
@@ -19,7 +20,7 @@ from backends.model.timeline import Entry, Severity
 MOST_FILES = 200
 _MOST_BYTES = 24 << 20
 """Limits of the search in older inputs. Each is a whole CIB, so a large cluster gets fewer."""
-_PLACING = ("started", "stopped", "migrated")
+_PLACING = (EventKind.STARTED, EventKind.STOPPED, EventKind.MIGRATED)
 
 
 async def explain_latest(

@@ -11,6 +11,7 @@ from backends.history.inputs.transition import TransitionInput
 from backends.history.timeline.vm_events import active_on
 from backends.model.cluster import ConstraintKind, NodeState, Obstacle
 from backends.model.commands import cib_commands, node_commands, resource_commands
+from backends.model.event_kind import EventKind
 from backends.model.explanation import Remainder
 from backends.model.timeline import Entry
 from backends.pacemaker.cib.locations import members_of
@@ -135,9 +136,9 @@ def _find_remainders(
         yield Remainder("stop-all-resources is still set; unsetting it starts all VMs", command)
     if is_down:
         yield from _find_full_nodes(vm, newest)
-    if "quorum" in causes and newest.quorum is False:
+    if EventKind.QUORUM in causes and newest.quorum is False:
         yield Remainder("the cluster still has no quorum")
-    if "ticket" in causes and _lacks_ticket(vm, newest):
+    if EventKind.TICKET in causes and _lacks_ticket(vm, newest):
         yield Remainder(f"{vm} still lacks a ticket; never grant one that another site holds")
 
 
@@ -145,7 +146,9 @@ def _find_remaining_constraints(
     vm: str, chain: Sequence[Entry], newest: TransitionInput
 ) -> Iterator[Remainder]:
     """Yield the bans and preferences of the VM, and of the VMs whose moves are among the causes."""
-    moved = [each.vm for each in chain if each.kind in ("ban", "prefer") and each.vm]
+    moved = [
+        each.vm for each in chain if each.kind in (EventKind.BAN, EventKind.PREFER) and each.vm
+    ]
     for name in dict.fromkeys([vm, *moved]):
         left = [each.id for each in newest.cib.all_constraints if each.vm == name]
         if not left:
@@ -171,7 +174,7 @@ def _find_remaining_standbys(
     chain: Sequence[Entry], newest: TransitionInput, *, is_down: bool
 ) -> Iterator[Remainder]:
     """Yield the standbys among the causes that have not ended; for a VM that is down, all."""
-    among_causes = {each.node for each in chain if each.kind == "standby"}
+    among_causes = {each.node for each in chain if each.kind is EventKind.STANDBY}
     for node, state in newest.nodes.items():
         if state is NodeState.STANDBY and (node in among_causes or is_down):
             command = str(node_commands.standby(node, on=False))

@@ -9,6 +9,7 @@ from backends.history.inputs.transition import TransitionInput
 from backends.history.record import ClusterHistory
 from backends.history.timeline.diff import differences
 from backends.model.cluster import Constraint, ConstraintKind, NodeState
+from backends.model.event_kind import EventKind
 from backends.model.replace import replace
 from backends.model.timeline import Entry, Outage, Severity
 
@@ -17,7 +18,7 @@ _AT_ONCE = 200
 MOST_FILES = 1000
 """At most this many decisions are searched backwards. On a small cluster they are 4 MB to
 transfer."""
-_KINDS = frozenset({"ban", "prefer"})
+_KINDS = frozenset({EventKind.BAN, EventKind.PREFER})
 
 
 async def find_origins(
@@ -59,11 +60,11 @@ async def find_barriers(
     seen_in = dict.fromkeys(first.cib.constraints, first) | dict.fromkeys(then.cib.move_bans, then)
     for each, since in seen_in.items():
         ban = each.kind is ConstraintKind.BAN and each.vm == outage.vm
-        if ban and ("ban", each.node) not in known:
+        if ban and (EventKind.BAN, each.node) not in known:
             found.append(await find_origin(record, each, since))
     for node, state in first.nodes.items():
         standby = state is NodeState.STANDBY and node != outage.node
-        if standby and (state.value, node) not in known:
+        if standby and (EventKind.STANDBY, node) not in known:
             found.append(await find_standby(record, node, first))
     return sorted((each for each in found if each is not None), key=lambda entry: entry.at)
 
@@ -79,10 +80,12 @@ async def find_origin(
     for entry in changes:
         if entry.kind in _KINDS and (entry.vm, entry.node) == (vm, node):
             return entry
-        if (entry.kind, entry.vm) == ("prefer", vm) and constraint in since.cib.move_bans:
+        if (entry.kind, entry.vm) == (EventKind.PREFER, vm) and constraint in since.cib.move_bans:
             # The timeline tells a move and its bans as one change.
             text = f"{vm} was banned from {node} for its move to {entry.node} ({constraint.id})"
-            ban = replace(entry, kind="ban", severity=Severity.WARNING, text=text, node=node)
+            ban = replace(
+                entry, kind=EventKind.BAN, severity=Severity.WARNING, text=text, node=node
+            )
             return replace(ban, is_temporary=False)
     return None
 
@@ -91,7 +94,7 @@ async def find_standby(record: ClusterHistory, node: str, since: TransitionInput
     """The same for the standby of a node."""
     standby = NodeState.STANDBY
     for entry in await _last_change(record, since, lambda each: each.nodes.get(node) is standby):
-        if (entry.kind, entry.node) == (standby.value, node):
+        if (entry.kind, entry.node) == (EventKind.STANDBY, node):
             return entry
     return None
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from backends.analysis.remedies import fix_for
-from backends.history.timeline.grouping import COPIES, ENDED, FAILED_STOPS, FENCED
+from backends.history.timeline.grouping import ENDED
+from backends.model.event_kind import EventKind
 from backends.model.explanation import Alternative, Explanation, Remainder
 from backends.model.keys import own_key
 from backends.model.plan import Action
@@ -46,7 +47,7 @@ def _describe(chain: Sequence[Entry], kept_down: str, casualties: Sequence[Outag
     what = f"{event.text}{author(event)}" if outage is None else outage_text(outage)
     if casualties:
         vms = dict.fromkeys(each.vm for each in casualties)
-        if stops := [each for each in chain[:-1] if each.kind in FAILED_STOPS]:
+        if stops := [each for each in chain[:-1] if each.kind.is_failed_stop]:
             what = f"{what}{_link(event, stops[-1])} {stops[-1].text}"
         return f"{what}. {CASUALTIES} {', '.join(vms)}"
     if (witness := find_guest_end(chain)) is not None:
@@ -57,7 +58,7 @@ def _describe(chain: Sequence[Entry], kept_down: str, casualties: Sequence[Outag
 
     # This comes last, or the reason for a stop would be read as that for a power cut.
     how = ""
-    if outage is not None and event.kind in ("started", "stopped") and event.reason:
+    if outage is not None and event.kind in (EventKind.STARTED, EventKind.STOPPED) and event.reason:
         how = f"; {event.reason}"
     cause = _find_cause(chain, outage)
     if cause is None:
@@ -70,7 +71,7 @@ def _describe(chain: Sequence[Entry], kept_down: str, casualties: Sequence[Outag
 
 
 def _lacked_config_file(failure: Entry) -> bool:
-    return failure.kind == "monitor-failed" and "Configuration file" in failure.text
+    return failure.kind is EventKind.MONITOR_FAILED and "Configuration file" in failure.text
 
 
 def find_guest_end(chain: Sequence[Entry]) -> Entry | None:
@@ -128,10 +129,10 @@ def _explain_loss(chain: Sequence[Entry], outage: Outage, kept_down: str) -> str
 def _describe_barriers(chain: Sequence[Entry]) -> Iterator[str]:
     """Describe the bans and standbys that kept the VM of the last event from other nodes."""
     vm = chain[-1].vm
-    bans = [each for each in chain if each.kind == "ban" and each.vm == vm]
+    bans = [each for each in chain if each.kind is EventKind.BAN and each.vm == vm]
     if bans:
         yield f"it was banned from {_name_nodes_and_author(bans)}"
-    standbys = [each for each in chain if each.kind == "standby"]
+    standbys = [each for each in chain if each.kind is EventKind.STANDBY]
     if standbys:
         nodes = {each.node for each in standbys}
         verb = "were" if len(nodes) > 1 else "was"
@@ -142,11 +143,11 @@ def _explain_fencing(chain: Sequence[Entry], outage: Outage) -> str | None:
     """Say why a node was fenced that had not been lost: a stop had failed, or somebody asked for
     it."""
     for each in (each for each in chain if each.node == outage.node):
-        if each.kind in FAILED_STOPS:
+        if each.kind.is_failed_stop:
             earlier = _describe_earlier_cause(each, chain)
             return f"{each.text}{earlier}; {each.node} had to be fenced as a result"
         if each.kind in ENDED:
-            return each.text if each.kind == FENCED else None
+            return each.text if each.kind is EventKind.NODE_FENCED else None
     return None
 
 
@@ -206,13 +207,10 @@ def _link(event: Entry, cause: Entry) -> str:
 def name_attempt(event: Entry, cause: Entry) -> str | None:
     """Return the action that has failed, if `cause` is only why Pacemaker tried it. Of the recorded
     events, only the loss of one of its nodes makes an action fail."""
-    task, _, result = event.kind.partition("-")
-    if result not in ("failed", "timed-out", "open"):
-        return None
-    if not event.kind.startswith((*COPIES, "migration-")):
-        return task
     ends = (event.node, event.target, event.error and event.error.operation.peer)
-    return None if cause.kind in ENDED and cause.node in ends else "migration"
+    if event.kind.is_of_migration and cause.kind in ENDED and cause.node in ends:
+        return None
+    return event.kind.attempt
 
 
 def _describe_earlier_cause(cause: Entry, chain: Sequence[Entry]) -> str:
@@ -291,7 +289,7 @@ def _find_cause(chain: Sequence[Entry], outage: Outage | None) -> Entry | None:
     event = chain[-1]
     if outage is None:
         return chain[-2] if len(chain) > 1 else None
-    if event.severity is Severity.BAD and event.kind != "vm-down":
+    if event.severity is Severity.BAD and event.kind is not EventKind.VM_DOWN:
         return _find_first_failure(chain, outage)
     told = [each for each in chain[:-1] if outage.kind is not OutageKind.LOST or each.who]
     return told[-1] if told else None
@@ -301,9 +299,9 @@ def _find_first_failure(chain: Sequence[Entry], outage: Outage) -> Entry:
     """Return the failure that began the outage. A failed start only keeps a guest down that an
     earlier failure has taken down."""
     event = chain[-1]
-    if not event.kind.startswith("start-"):
+    if not event.kind.is_failed_start:
         return event
-    others = (each for each in chain if not each.kind.startswith("start-"))
+    others = (each for each in chain if not each.kind.is_failed_start)
     own = (each for each in others if each.vm == event.vm and each.severity is Severity.BAD)
     recent = (each for each in own if each.at >= outage.noticed - _LEADS_TO_STOP_S)
     return next((each for each in recent if each.outage in (None, outage)), event)

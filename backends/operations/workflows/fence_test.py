@@ -29,6 +29,7 @@ from backends.model.errors import (
     VmferryError,
     WorkflowFailed,
 )
+from backends.model.event_kind import EventKind
 from backends.model.failures import cite
 from backends.model.fencings import list_new_fencings
 from backends.model.plan import Command
@@ -357,7 +358,7 @@ async def _read_past_fencings(backend: Backend) -> list[tuple[str | None, float]
         events = await backend.record.fencings()
     except VmferryError:
         return []
-    return [(each.node, each.at) for each in events if each.kind == "node-fenced"]
+    return [(each.node, each.at) for each in events if each.kind is EventKind.NODE_FENCED]
 
 
 def _find_latest_times(found: Iterable[tuple[str | None, float]]) -> dict[str, float]:

@@ -6,9 +6,10 @@ import pytest
 
 from backends.analysis.health.events import Event, changes
 from backends.analysis.health.incidents import Incident, with_event
-from backends.analysis.health.restarts import RESTARTED, RestartWatch
+from backends.analysis.health.restarts import RestartWatch
 from backends.clusters.simulated import SimulatedBackend
 from backends.model.cluster import VM, Cluster, VMState
+from backends.model.event_kind import EventKind
 from backends.model.replace import replace
 from backends.model.timeline import Severity
 
@@ -27,7 +28,7 @@ async def test_a_migration_that_times_out_has_rebooted_its_guest() -> None:
     async with SimulatedBackend(speed=0, scenario="stubborn") as backend:
         found = await restarts(backend, 70)
     assert [(event.vm, event.kind, event.severity) for event in found] == [
-        ("web1", RESTARTED, Severity.BAD)
+        ("web1", EventKind.RESTARTED, Severity.BAD)
     ]
     assert "web1 was REBOOTED on bravo (down about " in found[0].text
     assert "its migration from alpha timed out after 45 s" in found[0].text
@@ -39,7 +40,7 @@ async def test_guests_of_a_lost_node_are_one_incident_with_it() -> None:
     assert len(found) > 1
     assert {event.cause for event in found} == {"delta"}
     known: tuple[Incident, ...] = ()
-    lost = Event(found[0].at, "node", Severity.BAD, "delta is unclean", node="delta")
+    lost = Event(found[0].at, EventKind.NODE, Severity.BAD, "delta is unclean", node="delta")
     for event in (lost, *found):
         known = with_event(known, event)
     assert len(known) == 1

@@ -4,10 +4,10 @@ import json
 
 from backends.analysis.health.events import Event
 from backends.analysis.health.incidents import with_event
-from backends.analysis.health.restarts import RESTARTED
 from backends.analysis.moves.mobility import MobilityKind, from_configuration
 from backends.clusters.simulated import SimulatedBackend
 from backends.model.cluster import VM, VMState
+from backends.model.event_kind import EventKind
 from backends.model.explanation import Explanation
 from backends.model.impact import Effect, Impact
 from backends.model.timeline import Entry, Outage, OutageKind, Severity
@@ -33,13 +33,17 @@ def test_a_restart_that_spared_a_guest_is_not_blamed_on_its_configuration(vmferr
 
 def test_a_node_that_took_a_guest_over_has_lost_none():
     outage = Outage("web", "delta", OutageKind.LOST, 10, 20)
-    start = Entry(19, "started", Severity.WARNING, "web was started", "web", "alpha", outage=outage)
+    start = Entry(
+        19, EventKind.STARTED, Severity.WARNING, "web was started", "web", "alpha", outage=outage
+    )
     why = Explanation("alpha", start, (start,), summary="web went down with delta", outage=outage)
     assert "Guests that went down" not in explanation_text(None, why, 30).plain
 
 
 def test_the_line_of_a_first_crash_keeps_its_own_times():
-    first, second = (Event(at, RESTARTED, Severity.BAD, f"down at {at}", "web") for at in (1, 99))
+    first, second = (
+        Event(at, EventKind.RESTARTED, Severity.BAD, f"down at {at}", "web") for at in (1, 99)
+    )
     [incident] = with_event(with_event((), first), second)
     assert (incident.at, incident.text) == (1, "down at 1. Later, down at 99")
 

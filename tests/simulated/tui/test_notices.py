@@ -12,6 +12,7 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model.cluster import Migration, Phase
 from backends.model.commands import constraint_commands
+from backends.model.event_kind import EventKind
 from backends.model.plan import VerdictKind
 from backends.model.timeline import Severity
 from support.app_operator import Operator, at_the_app
@@ -81,11 +82,11 @@ def test_a_notice_has_no_escape_sequences_of_its_text() -> None:
 
 def test_one_cause_is_one_incident() -> None:
     def bad(at: float, vm: str | None, cause: str | None = None) -> Event:
-        return Event(at, "vm", Severity.BAD, "x", vm, "alpha", cause)
+        return Event(at, EventKind.VM, Severity.BAD, "x", vm, "alpha", cause)
 
     watch = IncidentWatch()
-    lost = Event(1, "node", Severity.BAD, "alpha is lost", None, "alpha")
+    lost = Event(1, EventKind.NODE, Severity.BAD, "alpha is lost", None, "alpha")
     assert watch.new([lost, bad(2, "web1", "alpha"), bad(2, "web2", "alpha")]) == (lost,)
     assert watch.new([bad(5, "web3", "alpha")]) == ()
     other = bad(6, "web9")
-    assert watch.new([other, Event(7, "vm", Severity.GOOD, "x", "web8")]) == (other,)
+    assert watch.new([other, Event(7, EventKind.VM, Severity.GOOD, "x", "web8")]) == (other,)

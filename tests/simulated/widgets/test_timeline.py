@@ -5,6 +5,7 @@ from __future__ import annotations
 from textual.app import App, ComposeResult
 
 from backends.analysis.health.events import Event
+from backends.model.event_kind import EventKind
 from backends.model.timeline import Severity
 from widgets.tables.timeline import Timeline
 
@@ -16,7 +17,7 @@ class TimelineApp(App[None]):
 
 async def test_who_did_it_is_in_sight_at_eighty_columns() -> None:
     text = "web1 was banned from charlie (cli-ban-web1-on-charlie) (by carl with crm_resource)"
-    event = Event(1000.0, "ban", Severity.WARNING, text, "web1", "charlie")
+    event = Event(1000.0, EventKind.BAN, Severity.WARNING, text, "web1", "charlie")
     app = TimelineApp()
     async with app.run_test(size=(80, 24)) as pilot:
         app.query_one(Timeline).show_events([event], 0, [], 1000.0)
@@ -30,7 +31,7 @@ async def test_who_did_it_is_in_sight_at_eighty_columns() -> None:
 
 async def test_the_cursor_stays_on_an_event_that_moves_below_another_cause():
     first, second, third = (
-        Event(1000.0 + at, "migrated", Severity.GOOD, f"{vm} migrated", vm, "alpha")
+        Event(1000.0 + at, EventKind.MIGRATED, Severity.GOOD, f"{vm} migrated", vm, "alpha")
         for at, vm in ((0, "web1"), (1, "web2"), (1, "web2"))
     )
     app = TimelineApp()

@@ -8,12 +8,13 @@ from pathlib import Path
 import msgspec
 
 from backends.analysis.health.events import Event
+from backends.model.event_kind import EventKind
 from backends.model.timeline import Severity
 from support.cli.schema import HookDocument
 from support.waiting import until
 from tui.cli.hooks import Hooks
 
-EVENT = Event(12.5, "node", Severity.BAD, "alpha; $(touch x) is lost", None, "alpha")
+EVENT = Event(12.5, EventKind.NODE, Severity.BAD, "alpha; $(touch x) is lost", None, "alpha")
 
 
 async def test_it_gets_the_event_and_no_shell_sees_it(tmp_path: Path) -> None:

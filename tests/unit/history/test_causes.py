@@ -8,6 +8,7 @@ import pytest
 
 from backends.history.inputs.fencings import entry as fencing
 from backends.history.why.explain import EventRef, chain_of, recorded_until
+from backends.model.event_kind import EventKind
 from backends.model.timeline import Entry
 from support.history.cibs import cib, operation, taken
 from support.history.timeline import build_timeline
@@ -245,10 +246,10 @@ def test_the_entry_that_is_meant_is_asked_about_be_it_not_the_gravest() -> None:
     entries = build_timeline(inputs)
     banned = next(each for each in entries if each.kind == "ban")
     assert chain_of(entries, "web")[-1].kind == "migrate_to-failed"
-    assert chain_of(entries, "web", EventRef(banned.at, "ban")) == (banned,)
-    seen = chain_of(entries, "web", EventRef(banned.at + 2, "as it was seen"))
+    assert chain_of(entries, "web", EventRef(banned.at, EventKind.BAN)) == (banned,)
+    seen = chain_of(entries, "web", EventRef(banned.at + 2, EventKind.VM))
     assert seen == (banned,)
-    assert chain_of(entries, "web", EventRef(5000, "as it was seen")) == ()
+    assert chain_of(entries, "web", EventRef(5000, EventKind.VM)) == ()
 
 
 def test_late_node_event_is_not_confused_with_a_vm_event() -> None:
@@ -264,7 +265,7 @@ def test_late_node_event_is_not_confused_with_a_vm_event() -> None:
             taken(cib(1030, moved, standby=["alpha"]), 1030),
         ]
     )
-    (standby,) = chain_of(entries, "alpha", EventRef(1060, "as it was seen"))
+    (standby,) = chain_of(entries, "alpha", EventRef(1060, EventKind.VM))
     assert (standby.kind, standby.node) == ("standby", "alpha")
 
 

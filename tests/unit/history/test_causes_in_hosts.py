@@ -9,6 +9,7 @@ from backends.history.inputs.logged_times import describe_stall, parse
 from backends.history.timeline.builder import ungrouped_timeline
 from backends.history.why.chain import casualties_of, chain_of
 from backends.history.why.text import doubts_about, fixes, summary
+from backends.model.event_kind import EventKind
 from backends.model.explanation import Explanation, PlacementReasons
 from backends.model.failures import FailedOperation, OperationError
 from backends.model.replace import replace
@@ -70,7 +71,7 @@ def test_a_timeout_gets_advice(task, reason, is_advised):
 
 
 def event(kind, node="alpha", **more):
-    return Entry(0, kind, Severity.BAD, kind, node=node, **more)
+    return Entry(0, EventKind(kind), Severity.BAD, kind, node=node, **more)
 
 
 @pytest.mark.parametrize(

@@ -8,6 +8,7 @@ from backends.history.inputs.guest_ends import GuestEnd, end_of
 from backends.history.inputs.logged_times import parse
 from backends.history.timeline.outages import exact
 from backends.history.why.text import doubts_about
+from backends.model.event_kind import EventKind
 from backends.model.timeline import Entry, Outage, OutageKind, Severity
 
 TOKEN = (
@@ -23,8 +24,8 @@ SURVIVOR = (
 )
 LOST = Outage("web", "alpha", OutageKind.LOST, 3610, 3616)
 OF_NODES = [
-    Entry(3610, "node-lost", Severity.BAD, "", node="alpha"),
-    Entry(3614, "node-fenced", Severity.WARNING, "", node="alpha"),
+    Entry(3610, EventKind.NODE_LOST, Severity.BAD, "", node="alpha"),
+    Entry(3614, EventKind.NODE_FENCED, Severity.WARNING, "", node="alpha"),
 ]
 
 

@@ -8,6 +8,7 @@ from backends.history.why.counterfactuals import (
     what_ifs,
     with_successful_migration,
 )
+from backends.model.event_kind import EventKind
 from backends.model.plan import Action, ActionKind
 from backends.model.timeline import Entry, Severity
 from support.history.cibs import cib, operation, taken
@@ -18,7 +19,7 @@ FAILED = {("web", "alpha"): [operation("start", 900), TIMED_OUT]}
 RECOVER = Action(ActionKind.RECOVER, "web", "alpha", "alpha")
 MIGRATE = Action(ActionKind.MIGRATE, "web", "alpha", "bravo")
 REDACTED = Entry(
-    1000, "migrate_to-timed-out", Severity.BAD, "it timed out", "web", "alpha", took_s=30.0
+    1000, EventKind.MIGRATE_TO_TIMED_OUT, Severity.BAD, "it timed out", "web", "alpha", took_s=30.0
 )
 
 
@@ -64,7 +65,13 @@ def test_a_guest_that_has_left_and_not_arrived_is_alive() -> None:
     case = Case("web", taken(cib(1013, copied), 1013), Action(ActionKind.STOP, "web", "bravo"))
     assert case.was_alive
     cleared = Entry(
-        1005, "cleared", Severity.NEUTRAL, "it was removed", "web", "bravo", reason="cli-prefer-web"
+        1005,
+        EventKind.CLEARED,
+        Severity.NEUTRAL,
+        "it was removed",
+        "web",
+        "bravo",
+        reason="cli-prefer-web",
     )
     asked = [each.what for each in what_ifs(case, [cleared], None)]
     assert "with cli-prefer-web kept until it had arrived" in asked

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from backends.history.why.explain import chain_of
+from backends.model.event_kind import EventKind
 from backends.model.timeline import Entry, Severity
 
-STARTED = Entry(1004, "started", Severity.NEUTRAL, "web was started", "web", "bravo")
+STARTED = Entry(1004, EventKind.STARTED, Severity.NEUTRAL, "web was started", "web", "bravo")
 FAILED = Entry(
-    1000, "migrate_to-failed", Severity.BAD, "it failed", "web", "alpha", effects=(STARTED,)
+    1000, EventKind.MIGRATE_TO_FAILED, Severity.BAD, "it failed", "web", "alpha", effects=(STARTED,)
 )
-MOVED = Entry(1000, "prefer", Severity.NEUTRAL, "told", "web", "bravo", effects=(FAILED,))
-LOST = Entry(1100, "node-lost", Severity.BAD, "charlie was lost", node="charlie")
+MOVED = Entry(1000, EventKind.PREFER, Severity.NEUTRAL, "told", "web", "bravo", effects=(FAILED,))
+LOST = Entry(1100, EventKind.NODE_LOST, Severity.BAD, "charlie was lost", node="charlie")
 
 
 def test_the_gravest_thing_of_the_vm_itself_is_asked_about_with_what_led_to_it() -> None:

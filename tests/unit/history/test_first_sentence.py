@@ -9,6 +9,7 @@ import pytest
 from backends.history.timeline.builder import ungrouped_timeline
 from backends.history.why.chain import casualties_of, chain_of
 from backends.history.why.text import doubts_about, summary
+from backends.model.event_kind import EventKind
 from backends.model.timeline import Entry, OutageKind, Severity, outages
 from support.history.cibs import cib, operation, taken
 from support.history.timeline import build_timeline
@@ -23,7 +24,7 @@ def first_sentence(entries, subject, near=None) -> str:
 
 
 def fenced_at(at: float) -> Entry:
-    return Entry(at, "node-fenced", Severity.WARNING, "alpha was fenced", node="alpha")
+    return Entry(at, EventKind.NODE_FENCED, Severity.WARNING, "alpha was fenced", node="alpha")
 
 
 @pytest.mark.parametrize("is_recorded_at_once", [True, False])

@@ -5,26 +5,31 @@ from backends.history.why.chain import chain_of
 from backends.journal.authorship import credit
 from backends.journal.format import Note
 from backends.model.commands import constraint_commands
+from backends.model.event_kind import EventKind
 from backends.model.timeline import Entry, Severity
 
 
 def test_a_recorded_move_is_one_event_once_its_constraint_is_gone():
-    migrated = Entry(11, "migrated", Severity.GOOD, "", "web1", "alpha", "bravo", took_s=5)
-    move = Entry(10, "prefer", Severity.NEUTRAL, "", "web1", who="ann", effects=(migrated,))
-    cleared = Entry(17, "cleared", Severity.NEUTRAL, "", "web1", "bravo")
+    migrated = Entry(11, EventKind.MIGRATED, Severity.GOOD, "", "web1", "alpha", "bravo", took_s=5)
+    move = Entry(10, EventKind.PREFER, Severity.NEUTRAL, "", "web1", who="ann", effects=(migrated,))
+    cleared = Entry(17, EventKind.CLEARED, Severity.NEUTRAL, "", "web1", "bravo")
     assert [(each.kind, each.who) for each in fold_moves([move, cleared])] == [("migrated", "ann")]
     assert fold_moves([move]) == (move,)
 
 
 def test_the_end_of_the_protection_is_part_of_the_move():
-    migrated = Entry(11, "migrated", Severity.GOOD, "", "web1", "alpha", "bravo", took_s=5)
+    migrated = Entry(11, EventKind.MIGRATED, Severity.GOOD, "", "web1", "alpha", "bravo", took_s=5)
     own = {"who": "ann with vmferry", "is_temporary": True}
     entries = [
-        Entry(10, "prefer", Severity.NEUTRAL, "", "web1", "bravo", effects=(migrated,), **own),
-        Entry(17, "cleared", Severity.NEUTRAL, "", "web1", "bravo", is_reversal=True, **own),
+        Entry(
+            10, EventKind.PREFER, Severity.NEUTRAL, "", "web1", "bravo", effects=(migrated,), **own
+        ),
+        Entry(
+            17, EventKind.CLEARED, Severity.NEUTRAL, "", "web1", "bravo", is_reversal=True, **own
+        ),
         Entry(
             18,
-            "configuration",
+            EventKind.CONFIGURATION,
             Severity.NEUTRAL,
             "on-fail was removed",
             "web1",

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from backends.history.timeline.builder import worst_first
+from backends.model.event_kind import EventKind
 from backends.model.timeline import Entry, Severity
 from support.history.cibs import cib, operation, taken
 from support.history.timeline import build_timeline
@@ -120,9 +121,15 @@ def test_change_written_by_the_cluster_has_no_author() -> None:
 
 def test_the_digest_begins_with_the_gravest() -> None:
     entries = [
-        Entry(1, "started", Severity.NEUTRAL, "a"),
-        Entry(2, "ban", Severity.WARNING, "b", effects=(Entry(3, "x", Severity.BAD, "c"),)),
-        Entry(4, "migrated", Severity.GOOD, "d"),
+        Entry(1, EventKind.STARTED, Severity.NEUTRAL, "a"),
+        Entry(
+            2,
+            EventKind.BAN,
+            Severity.WARNING,
+            "b",
+            effects=(Entry(3, EventKind.FAILURE, Severity.BAD, "c"),),
+        ),
+        Entry(4, EventKind.MIGRATED, Severity.GOOD, "d"),
     ]
     assert kinds(worst_first(entries)) == ["ban", "started", "migrated"]
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from backends.model.event_kind import EventKind
 from backends.model.timeline import Entry, OutageKind, Severity, outages
 from support.history.cibs import cib, operation, taken
 from support.history.timeline import build_timeline
@@ -101,7 +102,7 @@ def test_a_guest_that_is_started_by_hand_is_back_when_a_probe_finds_it():
 
 @pytest.mark.parametrize("is_recorded", [True, False])
 def test_a_node_that_is_fenced_as_a_member_takes_its_guests_down(is_recorded):
-    fencing = Entry(1000, "node-fenced", Severity.WARNING, "alpha was fenced", node="alpha")
+    fencing = Entry(1000, EventKind.NODE_FENCED, Severity.WARNING, "alpha was fenced", node="alpha")
     elsewhere = {("web", "bravo"): [operation("start", 1002)]}
     gone = [state(1000, {}, fenced=["alpha"]), state(1004, elsewhere, fenced=["alpha"])]
     found = list_outages(state(990, RUNS), *gone, fencings=[fencing] * is_recorded)

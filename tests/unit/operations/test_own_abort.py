@@ -7,6 +7,7 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.intents import RescueIntent
 from backends.journal.store import Journal
+from backends.model.event_kind import EventKind
 from backends.model.explanation import Explanation
 from backends.model.failures import FailedOperation, OperationError
 from backends.model.timeline import Entry, Severity
@@ -36,7 +37,9 @@ async def explain(directory, kind, source, target, outcome, node=None, error=Non
     )
     entry.note("aborting", "stop copying web1", command="virsh domjobabort web1")
     entry.close(outcome, node=node)
-    event = Entry(AT, "migrate_to-failed", Severity.BAD, FAILED, "web1", source, error=error)
+    event = Entry(
+        AT, EventKind.MIGRATE_TO_FAILED, Severity.BAD, FAILED, "web1", source, error=error
+    )
     found = Explanation("web1", event, (event,), summary=FAILED, failures=(event,))
     return with_own_abort(found, journal, cluster).summary
 

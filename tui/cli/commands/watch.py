@@ -19,6 +19,7 @@ from backends.journal.authorship import with_author
 from backends.journal.store import Journal
 from backends.logs.failures import with_errors
 from backends.model.cluster import Cluster
+from backends.model.event_kind import EventKind
 from backends.model.text import clock_text
 from backends.model.timeline import Severity
 from backends.operations.planned_events import is_planned
@@ -83,8 +84,8 @@ async def _watch(backend: Backend, as_json: bool, hooks: Hooks) -> None:
                 _summarise(cluster, as_json)
             else:
                 events = [with_author(e, journal) for e in (*changes(before, cluster), *restarted)]
-                announce([each for each in events if each.kind != "failure"], cluster)
-                if failures := [each for each in events if each.kind == "failure"]:
+                announce([each for each in events if each.kind is not EventKind.FAILURE], cluster)
+                if failures := [each for each in events if each.kind is EventKind.FAILURE]:
                     lookups.add(task := asyncio.create_task(announce_failures(failures, cluster)))
                     task.add_done_callback(lookups.discard)
             before = cluster

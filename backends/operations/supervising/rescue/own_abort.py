@@ -9,19 +9,26 @@ from __future__ import annotations
 from backends.journal.intents import RescueIntent
 from backends.journal.store import Closed, Journal, Note
 from backends.model.cluster import Cluster
+from backends.model.event_kind import EventKind
 from backends.model.explanation import Explanation
 from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
 from backends.operations.supervising.rescue.mode import RescueMode
 
-KIND = "migration-aborted"
 _ABORTS = (RescueMode.ABORT, RescueMode.CUT)
 _RESCUED: dict[str, str] = {
     RescueMode.RECOVER: "You recovered it",
     RescueMode.GUARD: "You had guarded it",
 }
-_TRACES = frozenset({"vm-maintenance", "prefer", "cleared", "ban", "migration-open"})
-_FAILED = ("migrate_to-", "migrate_from-")
+_TRACES = frozenset(
+    {
+        EventKind.VM_MAINTENANCE,
+        EventKind.PREFER,
+        EventKind.CLEARED,
+        EventKind.BAN,
+        EventKind.MIGRATION_OPEN,
+    }
+)
 _LASTS_S = 300.0
 """What an abort leaves in the records is from this much before or after its beginning."""
 
@@ -69,7 +76,7 @@ def _find_last_rescue(
 def _mention_rescue(found: Explanation, intent: RescueIntent) -> Explanation:
     """Add to the explanation of a failed migration that the operator has stepped in."""
     event = found.event
-    if event is None or not event.kind.startswith(_FAILED):
+    if event is None or not event.kind.is_failed_migration:
         return found
     # A guard begins before the failure, a recovery after it.
     earliest = event.at - _LASTS_S if intent.kind == RescueMode.GUARD else event.at
@@ -80,7 +87,7 @@ def _mention_rescue(found: Explanation, intent: RescueIntent) -> Explanation:
 
 def _is_trace_of_rescue(event: Entry, vm: str) -> bool:
     """Return whether a rescue of this VM would leave such an event behind."""
-    return event.vm == vm and (event.kind in _TRACES or event.kind.startswith(_FAILED))
+    return event.vm == vm and (event.kind in _TRACES or event.kind.is_failed_migration)
 
 
 def _explain_abort(found: Explanation, intent: RescueIntent, node: str | None) -> Explanation:
@@ -95,7 +102,13 @@ def _explain_abort(found: Explanation, intent: RescueIntent, node: str | None) -
     else:
         text = f"{who} tried to abort {what}, but it had already arrived"
     told = Entry(
-        intent.at, KIND, Severity.NEUTRAL, text, intent.vm, intent.source, target=intent.target
+        intent.at,
+        EventKind.MIGRATION_ABORTED,
+        Severity.NEUTRAL,
+        text,
+        intent.vm,
+        intent.source,
+        target=intent.target,
     )
     return Explanation(
         found.subject, told, (told,), summary=text, others=found.others, remainders=found.remainders

@@ -8,6 +8,7 @@ import pytest
 from backends.history.timeline.builder import UngroupedEntry
 from backends.history.why.attribution import _with_abort
 from backends.history.why.latest import explain_latest
+from backends.model.event_kind import EventKind
 from backends.model.failures import FailedOperation, OperationError
 from backends.model.logs import Source
 from backends.model.migration import MigrationPolicy
@@ -127,7 +128,14 @@ async def test_history_tells_an_abort_from_a_failure(
             failed, NO_DISK if of_startup else "Broken pipe", of_startup=of_startup
         )
         entry = Entry(
-            failed.began, kind, Severity.BAD, "failed", "web1", node, "bravo", error=error
+            failed.began,
+            EventKind(kind),
+            Severity.BAD,
+            "failed",
+            "web1",
+            node,
+            "bravo",
+            error=error,
         )
         told = _with_abort(UngroupedEntry(entry, 1), journal.commands_since(began)).entry
     if is_own:
