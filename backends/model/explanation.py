@@ -35,6 +35,18 @@ class Remainder(Struct, frozen=True):
     key: str | None = None
     constraints_of: str | None = None
     """The VM whose constraints `command` removes."""
+    constraint_ids: tuple[str, ...] = ()
+    """The ids of those constraints, with which `text` begins."""
+
+    @property
+    def brief_text(self) -> str:
+        """The text with the number of constraints in place of their ids."""
+        count = len(self.constraint_ids)
+        if not count:
+            return self.text
+        what = "a constraint" if count == 1 else f"{count} constraints"
+        rest = self.text.removeprefix(", ".join(self.constraint_ids))
+        return f"{what} on {self.constraints_of}{rest}"
 
 
 class Explanation(Struct, frozen=True):

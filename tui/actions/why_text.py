@@ -23,6 +23,13 @@ from backends.history.why.text import (
     summary,
     without_guest_end,
 )
+from backends.history.why.wording import (
+    lead_text,
+    list_unnamed_constraints,
+    name_author_once,
+    with_same_dates,
+    without_constraint_ids,
+)
 from backends.model.cluster import Cluster
 from backends.model.event_kind import EventKind
 from backends.model.explanation import Explanation, PlacementReasons
@@ -124,17 +131,19 @@ def _outcome(past: Explanation, at: float, told: str) -> Iterator[Content]:
     quotation = summary(past.chain or (past.event,), casualties=past.casualties)
     is_repetition = bool(told) and past.outage is None and past.summary == quotation
     if not is_repetition:
-        text = past.summary.partition(f". {CASUALTIES}")[0]
-        yield styled(f"{glyph} {when}{without_told_errors(text, told, past)}", tone)
+        text = without_told_errors(lead_text(past).partition(f". {CASUALTIES}")[0], told, past)
+        yield styled(with_same_dates(f"{glyph} {when}{text}", past, at), tone)
     for text in further_failures(past, at):
-        yield styled(f"  {without_told_errors(text, told + past.summary, past)}", Tone.BAD)
+        text = without_told_errors(text, told + past.summary, past)
+        yield styled(f"  {with_same_dates(text, past, at)}", Tone.BAD)
     yield from (styled(f"  Fix: {text}") for text in fixes(past, told))
     has_cause = past.event.vm is None and len(past.chain) > 1
     if has_cause and past.chain[-2].text not in past.summary:
         verb = "was attempted" if name_attempt(past.event, past.chain[-2]) else "happened"
-        yield styled(f"  This {verb} because {past.chain[-2].text}", tone)
+        cause = without_constraint_ids(past.chain[-2].text, past)
+        yield styled(f"  This {verb} because {cause}", tone)
     for each in past.remainders:
-        yield styled(f"⚠ {each.text}", Tone.WARN)
+        yield styled(f"⚠ {each.brief_text}", Tone.WARN)
         if each.key is not None:
             what = (
                 "remove its constraints" if each.constraints_of else "take the node out of standby"
@@ -148,7 +157,8 @@ def _outcome(past: Explanation, at: float, told: str) -> Iterator[Content]:
             others = tuple(each for each in others if each.node == past.subject)
     if others:
         yield from heading(title)
-        yield from (styled(f"  • {outage_text(each, at)}") for each in others)
+    for outage in others:
+        yield styled(f"  • {with_same_dates(outage_text(outage, at), past, at)}")
 
 
 def _reasons(now: PlacementReasons) -> Iterator[Content]:
@@ -179,10 +189,13 @@ def _past(past: Explanation, at: float, told: str) -> Iterator[Content]:
         decision = (past.decided_at or past.event.at, MARKS[Severity.NEUTRAL], decided)
         # Within one second, it comes after the causes and before the event, which ends the chain.
         steps.insert(len(past.chain[:-1]), decision)
+    named = told
     for moment, (glyph, tone), text in sorted(steps, key=lambda step: int(step[0])):
-        when = styled(f"  {moment_text(moment, at)} ", Tone.MUTED)
-        event = styled(without_told_errors(text, told, past))
+        when = styled(f"  {with_same_dates(moment_text(moment, at), past, at)} ", Tone.MUTED)
+        event = styled(name_author_once(without_told_errors(text, told, past), named, past))
+        named += text
         yield Content.assemble(when, styled(f"{glyph} ", tone), event)
+    yield from (styled(f"  {text}", Tone.MUTED) for text in list_unnamed_constraints(past))
     if past.savings:
         yield from heading("What would have prevented it, according to the scheduler")
     for saving in past.savings:
@@ -190,4 +203,4 @@ def _past(past: Explanation, at: float, told: str) -> Iterator[Content]:
     if past.doubts:
         yield from heading("What could not be checked")
     for doubt in past.doubts:
-        yield styled(f"  {doubt}", Tone.MUTED)
+        yield styled(f"  {with_same_dates(doubt, past, at)}", Tone.MUTED)

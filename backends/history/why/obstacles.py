@@ -155,7 +155,8 @@ def _find_remaining_constraints(
             continue
         verb = "are" if len(left) > 1 else "is"
         key = "c" if name == vm else None  # The key acts only on the selected VM.
-        yield Remainder(f"{', '.join(left)} {verb} still set", f"vmferry clear {name}", key, name)
+        text = f"{', '.join(left)} {verb} still set"
+        yield Remainder(text, f"vmferry clear {name}", key, name, tuple(left))
 
 
 def _find_remaining_failures(vm: str, newest: TransitionInput) -> Iterator[Remainder]:

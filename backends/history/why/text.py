@@ -64,7 +64,7 @@ def _describe(chain: Sequence[Entry], kept_down: str, casualties: Sequence[Outag
     if cause is None:
         return what + how
     link = _link(event, cause) if outage is None else ", because"
-    text = f"{what}{link} {cause.text}{author(cause)}{_describe_earlier_cause(cause, chain)}{how}"
+    text = f"{what}{link} {_describe_cause(cause, chain)}{how}"
     if outage is not None and outage.recorded is None and _lacked_config_file(cause):
         return f"{text}. {_NOT_STOPPED.format(node=cause.node)}"
     return text
@@ -202,6 +202,18 @@ def fixes(explanation: Explanation, told: str = "") -> tuple[str, ...]:
 def _link(event: Entry, cause: Entry) -> str:
     attempt = name_attempt(event, cause)
     return f". The {attempt} was attempted because" if attempt else ", because"
+
+
+def describe_attempt(chain: Sequence[Entry]) -> str:
+    """Return the sentence of the summary that says why a failed action was tried, if it has one."""
+    cause, event = chain[-2:]
+    if name_attempt(event, cause) is None:
+        return ""
+    return f"{_link(event, cause)} {_describe_cause(cause, chain)}"
+
+
+def _describe_cause(cause: Entry, chain: Sequence[Entry]) -> str:
+    return f"{cause.text}{author(cause)}{_describe_earlier_cause(cause, chain)}"
 
 
 def name_attempt(event: Entry, cause: Entry) -> str | None:

@@ -40,7 +40,13 @@ from tui.cli.context import run, takes_hosts
 from tui.cli.exits import ExitCode
 from tui.cli.formats.cluster import problem_document
 from tui.cli.formats.history import why_document
-from tui.cli.formats.why import history_parts, placement_parts, quote_once, summary_parts
+from tui.cli.formats.why import (
+    date_alike,
+    history_parts,
+    placement_parts,
+    quote_once,
+    summary_parts,
+)
 from tui.cli.options import TimedCommand
 from tui.cli.output import Tone, emit
 from tui.cli.present import problem_lines, require_pacemaker
@@ -152,7 +158,8 @@ async def _of_now(
 
 
 def _show(screen: Screenful, parts: Sequence[Part], explanation: Explanation) -> None:
-    screen.show(parts if screen.verbose else quote_once(parts, screen.printed, explanation))
+    dated = date_alike(parts, explanation, current_time())
+    screen.show(dated if screen.verbose else quote_once(dated, screen.printed, explanation))
 
 
 def _show_problems(screen: Screenful, health: Health, causes: Sequence[Problem], at: float) -> None:
