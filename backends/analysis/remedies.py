@@ -26,6 +26,12 @@ _REMEDIES = (
         (Topic.STORAGE,),
     ),
     Remedy(
+        "dropped a denial by AppArmor",
+        "check owner, mode and mount options of that file on {node}; to see what AppArmor denies, "
+        "run `sysctl kernel.printk_ratelimit=0` there and try again",
+        (Topic.STORAGE,),
+    ),
+    Remedy(
         "SELinux denied",
         "compare the SELinux labels and booleans on {node} with those of the other nodes; "
         "`ausearch -m avc | audit2why` there names the cause",

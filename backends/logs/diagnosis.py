@@ -98,6 +98,8 @@ def diagnose(
         message = f"{message[: _LONGEST // 2]} … {message[-_LONGEST // 2 :]}"
     if denial := _find_denial(operation, suspects, message):
         message = f"{message}; {denial[1]}"
+    elif _REFUSED.search(message) and (crowded := _find_crowded_log(operation, suspects)):
+        message = f"{message}; the kernel on {crowded} may have dropped a denial by AppArmor"
     return OperationError(
         operation, message, node, had_arrived=arrived is not None, of_startup=of_startup
     )
@@ -121,6 +123,14 @@ def _find_denial(
             text = f"{denial} (logged by {line.program} on {line.node} at that time)"
             found.append((not is_named, line.node, text))
     return min(found)[1:] if found else None
+
+
+def _find_crowded_log(operation: FailedOperation, lines: Sequence[LogLine]) -> str | None:
+    """Return the node that was to start QEMU, if a denial to that would hardly be in its log.
+    Without auditd, the kernel logs ten audit messages in 5 s, and libvirt's helper causes them."""
+    node = operation.starts_qemu_on
+    own = (line for line in lines if (line.node, line.program) == (node, "kernel"))
+    return node if any('profile="virt-aa-helper"' in line.text for line in own) else None
 
 
 def _find_arrival(operation: FailedOperation, lines: Sequence[LogLine]) -> float | None:

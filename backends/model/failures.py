@@ -13,14 +13,16 @@ _SAYS_NOTHING = re.compile(
     r"|forced stop failed|it ended with exit code \d+|(unknown )?error( occurred)?",
     re.IGNORECASE,
 )
+_OWN_REMARK = re.compile(r"(?= \(logged by |; the kernel on )")
+"""Where vmferry's addition to a message begins."""
 
 
 def cite(message: str, resource: str = "") -> str:
     """Prepare another program's message for use in a sentence. Drop the name of the resource, which
     agents put first, and quote the rest if it has colons of its own."""
-    message, mark, origin = message.removeprefix(f"{resource}: ").partition(" (logged by ")
+    message, *remark = _OWN_REMARK.split(message.removeprefix(f"{resource}: "), maxsplit=1)
     quoted = '"' + message.replace('"', "'") + '"' if ": " in message else message
-    return quoted + mark + origin
+    return quoted + "".join(remark)
 
 
 class FailedOperation(Struct, frozen=True):

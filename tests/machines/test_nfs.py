@@ -1,5 +1,7 @@
 """NFS with the kernel's client: what vmferry says of a fault, beside what then happens."""
 
+import re
+
 import pytest
 
 from machines.faults import BACK_TO_NFS, CUT_OFF_FROM_NFS, NFS_READ_ONLY, NFS_UNMOUNTED
@@ -52,6 +54,11 @@ def test_why_names_what_apparmor_has_denied_on_the_target():
         rack.bravo.run(f"mkdir -p $(dirname {rule}); echo 'audit deny /srv/vms/* rwk,' >{rule}")
         assert vmferry(rack, "move", "web", "bravo", "--yes") == 1
         why = output(rack, "why", "web")
+        if "AppArmor denied" not in why:  # Whether the kernel drops it depends on the timing.
+            assert "the kernel on bravo may have dropped a denial by AppArmor" in why, why
+            rack.bravo.run(re.search("`(sysctl .*?)`", why)[1])
+            assert vmferry(rack, "move", "web", "bravo", "--yes") == 1
+            why = output(rack, "why", "web")
         assert "AppArmor denied 'open' on /srv/vms/web.img" in why, why
         assert "/etc/apparmor.d on bravo" in why, why
         rack.bravo.run(f"rm {rule}")

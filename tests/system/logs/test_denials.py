@@ -69,6 +69,14 @@ async def test_unrelated_denials_are_not_quoted(node):
     assert (await explain(node, "Permission denied")).message == "Permission denied"
 
 
+async def test_a_denial_that_libvirts_helper_has_crowded_out_is_suspected(node):
+    text = 'audit: apparmor="DENIED" operation="open" profile="virt-aa-helper" name="/etc/passwd"'
+    node.journal(TIME, "kernel", 5, text)
+    error = await explain(node, "Permission denied")
+    assert error.message.endswith("the kernel on alpha may have dropped a denial by AppArmor")
+    assert "printk_ratelimit=0" in fix_for(error)
+
+
 async def test_a_lock_is_not_blamed_on_a_denial_but_may_be_the_nfs_servers(node):
     apparmor(node, OWN, "/etc/ceph/ceph.conf")
     error = await explain(node, 'Failed to get "write" lock')
