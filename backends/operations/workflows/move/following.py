@@ -6,6 +6,7 @@ import asyncio
 import time
 from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import asynccontextmanager, suppress
+from functools import partial
 from typing import Protocol
 
 from backends.aio.race import cancel
@@ -333,16 +334,17 @@ class SentMoves:
         recalled = [replace(self._moves[vm], keep=False) for vm in self._recalled]
         moves = [*(each.intent for each in self._arrived), *recalled]
         open_entries = [each.vm for each in moves if each.vm not in self._held]
+        clear = partial(clear_moves, withdrawn={*self._held} & {*self._recalled})
         if recalled or len(moves) > 1:
             with suppress(Refused):
-                await clear_moves(self._join_runs(open_entries), moves)
+                await clear(self._join_runs(open_entries), moves)
         for ended in self._arrived:
             await self._finish_one(ended)
         for move in recalled:
             # The recall has already closed the entry of a held VM.
             with_open_entry = [] if move.vm in self._held else [move.vm]
             try:
-                await clear_moves(self._join_runs(with_open_entry), [move])
+                await clear(self._join_runs(with_open_entry), [move])
             except Refused as error:
                 what = with_reason(f"the constraint of {move.vm} remains", error.what)
                 removal = advise_on_move_constraint(self._run.cluster, move.vm)

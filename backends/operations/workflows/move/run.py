@@ -6,7 +6,7 @@ go through the `Writer`. Constraints are not changed while a migration is runnin
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from functools import partial
 
@@ -231,10 +231,17 @@ def _make_claim(run: Run, intent: MoveIntent, is_waiting: Callable[[Cluster], bo
     )
 
 
-async def clear_moves(run: Run, moves: Sequence[MoveIntent], *, has_failed: bool = False) -> None:
+async def clear_moves(
+    run: Run,
+    moves: Sequence[MoveIntent],
+    *,
+    has_failed: bool = False,
+    withdrawn: Collection[str] = (),
+) -> None:
     """Remove the moves' location constraints and temporary settings, such as `on-fail=block` and
     the maintenance mode of dependent resources, in one CIB write. A move with `keep` leaves its
-    constraint if its VM has arrived. Raises `Refused`."""
+    constraint if its VM has arrived. `withdrawn`: the VMs whose constraints have been removed
+    already, so that one which is there now is a colleague's. Raises `Refused`."""
     names = {each.vm for each in moves}
     kept = {each.vm for each in moves if _is_left_as_it_is(run, each)}
 
@@ -244,7 +251,7 @@ async def clear_moves(run: Run, moves: Sequence[MoveIntent], *, has_failed: bool
         edits = []
         for move in moves:
             vm = cluster.vm(move.vm)
-            if vm is None:
+            if vm is None or vm.id in withdrawn:
                 continue
             if vm.id in kept:
                 edits += lifting_move_bans(vm)
