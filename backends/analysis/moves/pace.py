@@ -95,6 +95,8 @@ def _list_costs(
         sample = each.dirty_rate_bytes_per_s or 0
         dirty = max(sample + math.sqrt(sample * _SAMPLE_STEP), min(least, MiB))
         totals = link.totals or {1: _guess_link(each, limit, link)}
+        if _expect_rate(each, totals, limit) == each.speed_limit_bytes_per_s:
+            dirty = 0  # Its own limit holds it back, however many run beside it.
         costs[each.vm] = {}
         for count in range(1, limit + 1):
             gain = _expect_rate(each, totals, count) - dirty

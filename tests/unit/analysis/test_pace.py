@@ -32,7 +32,7 @@ def link(**totals):
         (guests(40, 64, 0, 0), link(one=1100), set(), 4),
         (guests(40, 40), link(one=112, two=224), set(), 2),
         (guests(40, 40), link(one=112, two=114), {"vm0", "vm1"}, 2),
-        (guests(10, 10, 10, speed_limit_bytes_per_s=50 * MiB), link(), set(), 4),
+        (guests(10, 45, 10, speed_limit_bytes_per_s=50 * MiB), link(), set(), 4),
         (guests(0, 0, 0, timeout_s=120), link(one=112), set(), 2),
         (guests(40, 0, line_bytes_per_s=1100 * MiB), link(one=112), {"vm0"}, 3),
     ],
