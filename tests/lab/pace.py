@@ -114,14 +114,15 @@ def dirtying(
     """The VM has another guest meanwhile, which writes a buffer of this size at this rate."""
     usual = next(vm for vm in VMS if vm.name == name)
     changes = {"dirty_mib_per_s": mib_per_s, "buffer_mib": buffer_mib, "memory_mib": memory_mib}
-    _restart_as(lab, VM(**asdict(usual) | changes))
+    restart_as(lab, VM(**asdict(usual) | changes))
     try:
         yield
     finally:
-        _restart_as(lab, usual)
+        restart_as(lab, usual)
 
 
-def _restart_as(lab: Lab, vm: VM) -> None:
+def restart_as(lab: Lab, vm: VM) -> None:
+    """Restart a VM with this guest."""
     (lab.base / "shared/vm" / f"{vm.name}.xml").write_text(domain_xml(vm))
     restart(lab, vm.name)
 

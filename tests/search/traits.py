@@ -12,12 +12,14 @@ from lab.cib import CLONE
 from search.defaults import DEFAULT, FAST_DAMPEN_S, SLOW, draw_defaults, restore_default
 
 SITE = "site"
+"""The lab is that of `lab.site`. Its bans and homes give way to those that are drawn."""
 REMOTE = "remote"
 """`remote NODE`: the last node is a Pacemaker Remote node."""
-"""The lab is that of `lab.site`. Its bans and homes give way to those that are drawn."""
 SINGLE_VMS = tuple(vm.name for vm in site.VMS if not vm.group)
 _LIFETIMES = {"running": "2099-01-01 00:00:00 +00:00", "expired": "2021-03-04 10:00:00 +00:00"}
-_LATE = ("home", "standby", "maintenance", "failed")
+BUSY = "busy"
+"""`busy VM`: its guest writes too much to share a slow link. No seed draws that."""
+_LATE = ("home", "standby", "maintenance", "failed", BUSY)
 """These are added when the VMs have settled, as at a real site."""
 
 

@@ -10,7 +10,7 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, nullcontext
-from dataclasses import dataclass, field, replace
+from dataclasses import asdict, dataclass, field, replace
 from math import inf
 from pathlib import Path
 from random import Random
@@ -18,7 +18,8 @@ from subprocess import TimeoutExpired
 from xml.etree.ElementTree import tostring
 
 from lab import Lab
-from lab.pace import UNLIMITED_MIB_PER_S
+from lab.cib import VM
+from lab.pace import UNLIMITED_MIB_PER_S, restart_as
 from lab.reset import REPLACE
 from lab.system import LabError
 from search.advice import Advice, collect_advice, find_bad_advice
@@ -47,6 +48,7 @@ from search.steps import (
     draw_steps,
 )
 from search.traits import (
+    BUSY,
     REMOTE,
     SITE,
     configure,
@@ -497,6 +499,8 @@ class _Trial:
 
     def _add_traits(self, traits: Sequence[str]) -> None:
         lab = self._lab
+        for vm in (vm for vm in lab.vms if f"{BUSY} {vm.name}" in traits):
+            restart_as(lab, VM(**asdict(vm) | {"dirty_mib_per_s": 6.5}))
         configuration = lab.cib().find("configuration")
         configure(configuration, traits)
         lab.cluster.ask(*REPLACE, stdin=tostring(configuration, encoding="unicode"))

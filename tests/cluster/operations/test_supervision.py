@@ -10,7 +10,7 @@ from signal import SIGKILL
 
 import pytest
 
-from lab.pace import dirtying, held, slowed
+from lab.pace import dirtying, held, limited_links, slowed
 from support.engine.acting import modify
 from support.engine.interrupted_command import CommandLine, moves
 from support.engine.tally import Cause
@@ -114,6 +114,20 @@ def test_a_guest_that_cannot_converge(vmferry, aftermath, words):
             r"of downtime with --max-pause \d+ms", f"{result.said}{result.documents[-1]}"
         )
         check_stayed(vmferry, aftermath)
+
+
+@pytest.mark.variant
+def test_guests_that_starve_each_other_leave_one_by_one(vmferry, aftermath):
+    """Their speed limits promise room for both, which the link does not have."""
+    lab = vmferry.lab
+    with dirtying(lab, "web1", 6.5, 96), dirtying(lab, VM, 6.5, 96):
+        aftermath.begin()
+        with limited_links(lab, 100):
+            result = vmferry.run(*EVACUATE)
+        assert SOURCE not in map(lab.where, ("web1", VM))
+        assert not any("setspeed" in each for each in result.sent)
+        lab.cluster.ask("crm_standby", "--node", SOURCE, "--delete")
+        check_nothing_is_left(vmferry, aftermath)
 
 
 @pytest.mark.variant
