@@ -121,6 +121,7 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "78 failback replica-stale@9",
         "1 evacuate-busy killed@11",
         "1 evacuate-busy killed@38",
+        "0 said:evacuate-homes guest-off@22",
         "1 evacuate-busy hand-moves-other@27",
         "150 undo hand-bans-it@3",
         "275 unstandby source-dies@9 target-dies@16",

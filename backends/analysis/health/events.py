@@ -273,7 +273,10 @@ def _of_migration(before: Migration | None, after: Migration | None, vm: VM) -> 
         text = _describe_phase(after)
         yield _Change(EventKind.MIGRATION_PHASE, Severity.NEUTRAL, text, vm.id, after.target)
     elif before is not None and after is None:
-        is_up = vm.state in (VMState.RUNNING, VMState.PAUSED) or _has_just_finished(vm, before)
+        is_complete = _is_complete(vm, before)
+        # The status may still show the stop on the source when the history has its result.
+        has_just_finished = is_complete and vm.state is VMState.STOPPING
+        is_up = vm.state in (VMState.RUNNING, VMState.PAUSED) or has_just_finished
         if vm.node == before.target and is_up:
             state = "paused" if vm.state is VMState.PAUSED else "running"
             text = f"{vm.id} is now {state} on {vm.node}"
@@ -281,6 +284,9 @@ def _of_migration(before: Migration | None, after: Migration | None, vm: VM) -> 
         elif vm.state is VMState.UNKNOWN and vm.node in (None, before.target):
             text = f"the migration of {vm.id} has ended; it is not yet known where it is running"
             yield _Change(EventKind.MIGRATION_ENDED, Severity.WARNING, text, vm.id, before.target)
+        elif is_complete:  # What has befallen the guest since has an event of its own.
+            text = f"{vm.id} has migrated to {before.target}"
+            yield _Change(EventKind.MIGRATION_DONE, Severity.NEUTRAL, text, vm.id, before.target)
         elif before.target is not None and _has_arrived(vm, before.target):
             text = f"{vm.id} reached {before.target}, but Pacemaker could not finish the migration"
             yield _Change(EventKind.MIGRATION_FAILED, Severity.BAD, text, vm.id, before.target)
@@ -292,11 +298,11 @@ def _of_migration(before: Migration | None, after: Migration | None, vm: VM) -> 
             yield _Change(EventKind.MIGRATION_FAILED, Severity.BAD, text, vm.id, before.target)
 
 
-def _has_just_finished(vm: VM, migration: Migration) -> bool:
-    """The status may still show the stop on the source when the history has its result."""
+def _is_complete(vm: VM, migration: Migration) -> bool:
+    """Return whether the history has the last two operations of the migration."""
     ends = (last_operation(vm, node or "") for node in (migration.source, migration.target))
     done = [each.task for each in ends if each is not None and each.succeeded]
-    return vm.state is VMState.STOPPING and done == ["stop", "migrate_from"]
+    return done == ["stop", "migrate_from"]
 
 
 def _has_arrived(vm: VM, target: str) -> bool:
