@@ -14,6 +14,7 @@ from backends.analysis.moves.memory import MEASURED_WITHIN_S
 from backends.analysis.moves.pace import Pace, choose_pace, find_limit
 from backends.analysis.moves.queue import ItemState, Move, QueueItem
 from backends.backend import Backend
+from backends.model.cluster import Cluster
 from backends.model.errors import (
     GuestBusy,
     MigrationAborted,
@@ -118,7 +119,7 @@ class MoveQueue(QueueControl):
         self._report, self._refusals, self._consented = run.report, [], moves
         self._forecasts |= {each.vm: each for each in run.forecasts}
         try:
-            with run.supervisor.observing(self._meter.take):
+            with run.supervisor.observing(self._measure_link):
                 await self._run_waves(replace(run, report=self._on_progress), moves)
         except VmferryError as error:
             self.halt(error.what)
@@ -506,6 +507,13 @@ class MoveQueue(QueueControl):
         """Plan as many of these moves as can share the next write."""
         self._set_pace([item.vm for item in wave])
         return await plan_wave(run, wave, self._state, self._is_due, self._advised)
+
+    def _measure_link(self, cluster: Cluster) -> None:
+        """Learn from the running copies, and show the pace that the unsent moves will have."""
+        before, ready = self._meter.link, self._state.ready
+        self._meter.take(cluster)
+        if self._meter.link != before and ready and not any(item.is_sent for item in ready):
+            self._set_pace([item.vm for item in ready])
 
     def _choose_pace(
         self, vms: Sequence[str], present: Pace | None = None, change_s: float = 0.0
