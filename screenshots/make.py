@@ -123,7 +123,9 @@ async def still(picture: Picture) -> AsyncIterator[Still]:
             await shot.until(lambda: len(app.screen_stack) == 1 and bool(shot.board.selection.node))
             await shot.wait(30)
             await shot.until(lambda: not app.get_default_screen().controller.is_checking)
-            await shot.until(lambda: any(sign in shot.text() for sign in ("N+1", "fail", "✖")))
+            await shot.until(
+                lambda: any(sign in shot.text() for sign in ("N+1", "lose", "fail", "✖"))
+            )
             yield shot
 
 
@@ -171,13 +173,14 @@ async def migrating(shot: Still) -> None:
 
 
 async def evacuation(shot: Still) -> None:
-    """The first VM has just arrived."""
+    """The first VM has just arrived, and the next is under way."""
     shot.board.select(None, "charlie")
     await shot.pilot.press("e")
     await shot.until(lambda: bool(shot.app.screen.query("#confirm:focus")))
     await shot.pilot.press("enter")
     while "s, downtime" not in shot.screen_text():
         await shot.wait(1)
+    await shot.wait(5)
 
 
 async def stalled(shot: Still) -> None:

@@ -10,6 +10,7 @@ from backends.analysis.health.problems import Grade, Problem, ProblemKind
 from backends.audit import rules
 from backends.history.timeline import outages
 from backends.model.cluster import NodeState
+from backends.model.event_kind import EventKind
 from backends.model.replace import replace
 from backends.model.timeline import Severity
 from simulation.search import run
@@ -23,7 +24,9 @@ _EVENTS = "backends.analysis.health.events"
 
 def _take_any_change_for_a_recovery(before, after):
     for each in set(before.stale) - set(after.stale):
-        yield _Change("fresh", Severity.GOOD, f"{each.source} is responding again", node=each.node)
+        yield _Change(
+            EventKind.FRESH, Severity.GOOD, f"{each.source} is responding again", node=each.node
+        )
 
 
 def _warn_of_migrations(title, cluster, health, warnings):

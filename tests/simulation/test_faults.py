@@ -388,7 +388,7 @@ FAULTS_IN_A_POWER_CUT = {
         ["web2 was ended without a shutdown"],
     ),
     "a forced guest is not named": (
-        {f"{_DEADLINE}.outcome.Outcome.__str__": lambda _: "all guests have stopped"},
+        {f"{_DEADLINE}.outcome.ShutdownResult.__str__": lambda _: "all guests have stopped"},
         "0 within",
         ["does not say that web2 was forced off"],
     ),

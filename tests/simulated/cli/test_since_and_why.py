@@ -77,7 +77,7 @@ def test_why_names_the_cause_once_and_who_it_was(
 
 def test_why_fits_a_small_terminal_unless_verbose(vmferry) -> None:
     def ask(*more: str) -> list[str]:
-        backend = SimulatedBackend(4, 9, 1, 100, "night")
+        backend = SimulatedBackend(6, 12, 1, 100, "night")
         return vmferry("why", "web1", *more, on=backend).out.splitlines()
 
     def rows(lines: list[str]) -> int:
