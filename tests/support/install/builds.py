@@ -14,8 +14,8 @@ from support.install.machine import outside_the_lab
 from support.paths import ROOT
 
 CACHE = user_cache_path("vmferry-dist")
-OLDEST, PREVIOUS = "0.1.0", "0.6.0"
-EARLIER_COMMITS = {OLDEST: "8a14daca", PREVIOUS: "badc2839"}
+OLDEST, PREVIOUS = "0.1.0", "0.7.0"
+EARLIER_COMMITS = {OLDEST: "8a14daca", PREVIOUS: "4849964a"}
 
 
 def built(pattern):
