@@ -12,6 +12,25 @@ KNOWN_COMPLAINTS = {
             for command in ("why web1", "since")
         ]
     },
+    # A colleague bans web1 in the instant in which the evacuation puts it into maintenance mode.
+    "0 said:evacuate-busy hand-bans-it@14": {
+        Limit.LAST_WRITER: [
+            f"{command}: 'web1 was banned from bravo (cli-ban-web1-on-bravo)' was done by carl, "
+            "not by root"
+            for command in ("since", "why web1")
+        ]
+    },
+    # A colleague puts a target into standby as the evacuation removes its settings. Pacemaker then
+    # migrates two busy guests at once, and both time out, as they would without vmferry.
+    **{
+        f"1 evacuate-busy hand-standby@{moment}": {
+            Limit.RACE: [
+                *("web1 was to be stopped", "db was to be stopped"),
+                *("web1 was stopped", "db was stopped"),
+            ]
+        }
+        for moment in (68, 69)
+    },
     # Two of four nodes shut down. web1 is released and leaves alpha, which then takes the quorum.
     "7283 refresh target-leaves@3 source-stops-services@8": {
         Limit.LOST_QUORUM: ["web1 was to be stopped", "web1 was stopped"]
