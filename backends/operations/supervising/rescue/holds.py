@@ -233,14 +233,16 @@ def _is_all_fenced(cluster: Cluster) -> bool:
 
 def _is_released(run: Run, hold: Hold, cluster: Cluster) -> bool:
     """Return whether vmferry's temporary maintenance mode on a resource has ended, even if an
-    administrator has set their own since."""
+    administrator, or a rescue of that VM itself, has set their own since."""
+    records = [r for r in cluster.records if r.resource == hold.resource and r.maintenance]
+    if any(record.cause == hold.resource for record in records):
+        return True
     resource = cluster.vm(hold.resource) or cluster.resource(hold.resource)
     value = resource.own_maintenance if resource else None
     if value != "true":
         return value != resource_commands.HELD
     # Colleagues write this spelling. So did earlier releases, the first of them without a record.
-    is_recorded = any(r.resource == hold.resource and r.maintenance for r in cluster.records)
-    return not is_recorded and run.entry.intent.run is not None
+    return not records and run.entry.intent.run is not None
 
 
 def _name_unconfirmed_stops(
