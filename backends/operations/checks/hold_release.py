@@ -74,7 +74,7 @@ class Evidence(Struct, frozen=True):
     diverted: tuple[Action, ...] = ()
     """The starts that are due anyway, but would then go to another node."""
     move_fault: str | None = None
-    """Why the nodes object to a move among the actions."""
+    """The first move among the actions, and why the nodes object to one."""
     start_doubts: tuple[tuple[Action, str], ...] = ()
     """The starts that may not find their newest data, each with the reason."""
     overlooked: str | None = None
@@ -196,7 +196,7 @@ def _object_to_failing_actions(
         if why := why_migration_fails(cluster, action):
             yield f"{action}, and {why}"
     if evidence.move_fault is not None:
-        yield f"{find_moves(cluster, actions)[0]}, and {evidence.move_fault}"
+        yield evidence.move_fault
 
 
 def _object_for_surviving_guests(cluster: Cluster, actions: Iterable[Action]) -> Iterator[str]:
@@ -291,7 +291,7 @@ async def _ask_nodes(backend: Backend, release: Release, evidence: Evidence) -> 
         evidence = replace(evidence, overlooked=await why_overlooked(backend, probed))
     move_fault = await _find_move_fault(backend, cluster, release, actions)
     if move_fault is not None:
-        return replace(evidence, move_fault=move_fault)
+        return replace(evidence, move_fault=f"{find_moves(cluster, actions)[0]}, and {move_fault}")
     doubts = []
     for action in actions:
         if action.resource in release.unchecked:
