@@ -95,7 +95,7 @@ def find_missing(
 def find_doubts(node: str, answers: Answers) -> Iterator[str]:
     if not answers.get(_AUTOSTART.name, NO_ANSWER).ok:
         yield f"whether libvirt starts a VM when {node} boots"
-    if not all(answers.get(each.name, NO_ANSWER).answered for each in (ENABLED, _MOUNTS)):
+    if not all(answers.get(each.name, NO_ANSWER).ok for each in (ENABLED, _MOUNTS)):
         yield f"whether the cluster and its storage start when {node} boots"
 
 

@@ -91,7 +91,7 @@ class TimedShutdown:
         time. Repeat that until it answers."""
         while True:
             outputs = (await self._run.backend.collect(node, (ENABLED, BOOT_ID))).outputs
-            if outputs.get(ENABLED.name, NO_ANSWER).answered:
+            if outputs.get(ENABLED.name, NO_ANSWER).ok:
                 self._units[node] = read_cluster_units(outputs)
                 self._boot_ids[node] = outputs.get(BOOT_ID.name, NO_ANSWER).stdout.strip()
                 return

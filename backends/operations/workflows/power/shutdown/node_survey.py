@@ -89,8 +89,9 @@ def _list_service_probes() -> tuple[Probe, ...]:
 
 
 def _is_complete(facts: Facts) -> bool:
-    """Return whether a node has told which guests it runs, and has answered all other probes."""
-    if list_guests(facts) is None:
+    """Return whether a node has told which guests and cluster services it runs, and has answered
+    all other probes."""
+    if list_guests(facts) is None or not facts.outputs.get(ENABLED.name, NO_ANSWER).ok:
         return False
     return all(facts.outputs.get(each.name, NO_ANSWER).answered for each in _list_service_probes())
 
