@@ -40,13 +40,14 @@ def differences(before: TransitionInput, after: TransitionInput) -> Iterator[Ent
 def changes(before: TransitionInput, after: TransitionInput) -> list[Change]:
     """The differences, with the time of the later input. Those that explain the most come last.
 
-    Pacemaker records only who wrote last. If several writes changed different VMs or nodes, it is
-    not known who made which change, so `who` is left out.
+    Pacemaker records only who wrote last. If several writes changed different VMs or nodes, or made
+    lasting changes beside vmferry's temporary ones, it is not known who made which change, so
+    `who` is left out.
     """
     found = list(_changes(before, after))
     written = after.cib.version.epoch - before.cib.version.epoch
-    authored = {each.entry.vm or each.entry.node for each in found if each.entry.who is not None}
-    if written <= 1 or len(authored) <= 1:
+    authored = [each.entry for each in found if each.entry.who is not None]
+    if written <= 1 or len({(e.vm or e.node, e.is_temporary) for e in authored}) <= 1:
         return found
     return [replace(each, entry=replace(each.entry, who=None)) for each in found]
 
