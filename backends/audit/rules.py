@@ -65,10 +65,13 @@ def _is_to_stop(vm: VM) -> bool:
 
 
 def _has_left(cluster: Cluster, vm: VM, loss: Loss) -> bool:
-    """At the end of a migration the guest runs on the target, but its node is the source."""
+    """At the end of a migration the guest runs on the target, but its node is the source. The
+    scheduler may also have read a newer CIB, in which the copy has ended."""
     move = cluster.migration(vm.id)
     if move is None or move.target in loss.nodes or not loss.quorum:
         return False
+    if move.phase is Phase.COPYING:
+        return _why_lost(cluster, vm, loss, None) is None
     return move.phase in (Phase.SWITCHING, Phase.STOPPING)
 
 

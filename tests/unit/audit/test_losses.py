@@ -63,6 +63,13 @@ def test_what_is_blocked_while_an_operation_holds_another_vm_raises_no_alarm():
     assert not judge_loss(cluster, ALPHA, []).is_survived
 
 
+@pytest.mark.parametrize("is_held", [False, True])
+def test_a_copy_may_have_ended_in_the_cib_that_the_scheduler_has_read(is_held):
+    copy = Migration("web1", "alpha", "bravo", Phase.COPYING)
+    cluster = replace(make_cluster(replace(vm("web1"), maintenance=is_held)), migrations=(copy,))
+    assert judge_loss(cluster, ALPHA, []).is_survived is not is_held
+
+
 def test_a_vm_that_somebody_has_stopped_need_not_come_back() -> None:
     cluster = make_cluster(replace(vm("web1"), target_role="Stopped"))
     assert judge_loss(cluster, ALPHA, []).is_survived
