@@ -34,6 +34,7 @@ _VERBS = {
     ActionKind.STOP: "stop",
 }
 _BRINGS_BACK = (ActionKind.START, ActionKind.PROMOTE)
+_DEMOTES = (ActionKind.DEMOTE, ActionKind.STOP, ActionKind.MOVE)
 
 Place = tuple[str, str]
 """A resource and a node."""
@@ -193,6 +194,8 @@ def _count_promoted_after(before: Cluster, actions: Sequence[Action]) -> dict[st
     """Return how many promoted instances each resource will have that gains some. The scheduler
     may choose other nodes than predicted, since the agents' scores were not known."""
     gains = Counter(each.primitive for each in actions if each.kind is ActionKind.PROMOTE)
-    gains -= Counter(each.primitive for each in actions if each.kind is ActionKind.DEMOTE)
+    # The scheduler lists no demotion for a promoted instance that it stops or moves.
+    ended = {(each.primitive, each.source) for each in actions if each.kind in _DEMOTES}
+    gains -= Counter(name for name, _ in ended.intersection(before.promoted))
     promoted = _count_promoted(before)
     return {name: promoted[name] + count for name, count in gains.items()}

@@ -159,6 +159,21 @@ async def test_it_waits_for_a_promotion_and_the_migration_after_it(backend, jour
     ]
 
 
+async def test_it_awaits_no_second_primary_if_the_first_one_stops(backend, journal):
+    stop = Action(ActionKind.STOP, "agent:0", "alpha", None)
+    add_clone(backend, "Stateful", stop, START, PROMOTE, meta={"promotable": "true"})
+
+    def show(now):
+        primary = "alpha" if now.node("charlie").standby else "charlie"
+        agent = service("agent", primary, role="Promoted", agent="ocf:pacemaker:Stateful")
+        return with_resources(now, agent)
+
+    backend.show(show)
+    await backend.refresh()
+    reports = await carry_out(end_standby, backend, "charlie", journal)
+    assert not [each.text for each in reports if "to be promoted" in each.text]
+
+
 @pytest.mark.parametrize("agent", ["ping", "Dummy"])
 async def test_a_migration_that_never_comes_is_a_failure(backend, journal, agent):
     action = going_home(backend)
