@@ -49,6 +49,16 @@ def was_only_probed(vm: VM, node: str) -> bool:
     return bool(known) and not any(op.pending or op.task != "monitor" for op in known)
 
 
+def has_recovered(history: Collection[Operation]) -> bool:
+    """Whether there are failures, and each was followed by a success on its node."""
+    ended = [op for op in history if not op.pending]
+    failed = [op for op in ended if op.status != 0 or op.rc != op.expected_rc]
+    passed = [op for op in ended if op not in failed]
+    return bool(failed) and all(
+        any(op.node == each.node and op.call_id > each.call_id for op in passed) for each in failed
+    )
+
+
 def failed_migration(vm: VM) -> Operation | None:
     """The migrate_to of a failed migration, whether migrate_to or migrate_from failed."""
     for node in vm.nodes:

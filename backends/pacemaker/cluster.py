@@ -6,7 +6,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from backends.analysis.moves.ties import merge_ties
-from backends.analysis.op_history import only_possible_node, runs_on_after_failure
+from backends.analysis.op_history import has_recovered, only_possible_node, runs_on_after_failure
 from backends.model.cluster import (
     LOST,
     VM,
@@ -312,6 +312,10 @@ def _build_vm(
     places: Mapping[str, tuple[str, ...]],
     constraints: Mapping[str, tuple[Constraint, ...]],
 ) -> VM:
+    history = cib.history.get(vm.id, ())
+    if resource and resource.failed and _is_changing(resource) and has_recovered(history):
+        # The pending operation has overwritten the start that came after an old failure.
+        resource = replace(resource, failed=False)
     nodes = resource.nodes if resource is not None else ()
     migration = migrations.get(vm.id)
     node = migration.source if migration is not None else _choose_surviving_node(nodes, states)
@@ -348,7 +352,7 @@ def _build_vm(
         needs_quorum=vm.needs_quorum,
         locked_to=resource.locked_to if resource is not None else None,
         migration_speed_bytes_per_s=vm.migration_speed_bytes_per_s,
-        history=cib.history.get(vm.id, ()),
+        history=history,
         stickiness=vm.stickiness,
         is_stuck=vm.group is None and vm.stickiness >= INFINITY,
         site_preferences=cib.obstacles.site_preferences.get(vm.id, ()),
@@ -365,6 +369,10 @@ def _build_vm(
     # After a failed migration Pacemaker names both nodes, but the guest runs on only one.
     proven = runs_on_after_failure(built) or only_possible_node(built) or node
     return replace(built, node=proven, state=_judge_state(resource, proven, states, migration))
+
+
+def _is_changing(resource: Resource) -> bool:
+    return not {resource.role, resource.pending}.isdisjoint(("Starting", "Stopping"))
 
 
 def _find_group_obstacles(

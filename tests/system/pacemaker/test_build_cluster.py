@@ -349,3 +349,14 @@ def test_the_steps_of_a_migration_as_the_real_crm_mon_shows_them(tmp_path: Path)
     failed = way("migrate_to", 19, 1, 4)
     state, _, migration = step([on_alpha, failed], [on_bravo])
     assert (state, migration) == (VMState.FAILED, None)
+
+
+@pytest.mark.usefixtures("tools")
+@pytest.mark.parametrize(("monitored", "state"), [(9, VMState.STOPPING), (3, VMState.FAILED)])
+def test_an_old_failure_does_not_return_while_the_vm_stops(tmp_path, monitored, state):
+    failure = op("vm1", "monitor", 5, rc=1)
+    monitor = op("vm1", "monitor", monitored).replace('interval="0"', 'interval="10000"')
+    stopping = op("vm1", "stop", -1, rc=193, status=-1)
+    status = history(1, "alpha", vm1=[stopping, failure, monitor])
+    cluster = as_crm_mon_shows(tmp_path, cib(vm("vm1", LIVE), status=status))
+    assert place(cluster, "vm1") == (state, "alpha")
