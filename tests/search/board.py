@@ -62,7 +62,7 @@ def evacuate_with_pause(
             terminal.quiet(0.02)
         return False
 
-    terminal.until_sees(" VMs up")
+    terminal.until_sees("✔ quorum")
     terminal.type(":")
     terminal.until_sees("🔎")
     terminal.type(f"evacuate {node}")

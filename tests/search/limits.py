@@ -1,4 +1,4 @@
-"""The known limits of docs/safety.md that a drawn cluster can run into. They harm no guest."""
+"""The known limits of docs/safety.md that a drawn cluster can run into."""
 
 from __future__ import annotations
 
@@ -7,6 +7,8 @@ from collections.abc import Mapping, Sequence
 
 from search.calls import FAILED, Call
 from search.settings import Configuration
+
+_STOPS_STORAGE = re.compile(r"if a migration of (.*) fails, Pacemaker still stops ")
 
 
 def has_arrived_before_mount(call: Call, before: Configuration) -> bool:
@@ -22,13 +24,19 @@ def has_arrived_before_mount(call: Call, before: Configuration) -> bool:
     )
 
 
+def may_lose_storage(plan: dict, failed: str) -> bool:
+    """Return whether the plan warns that a standby does not wait for this VM's failed migration."""
+    warned = filter(None, map(_STOPS_STORAGE.match, plan.get("warnings", ())))
+    return any(failed in re.split(", | and ", each[1]) for each in warned)
+
+
 def list_announced_pins(call: Call, places: Mapping[str, Sequence[str]]) -> list[str]:
     """Return the constraints with which a recovery has said that it keeps a VM where it runs."""
     if call.code != FAILED:
         return []
     pins = []
     for vm, nodes in places.items():
-        note = f"to keep {vm} on {nodes[0]}, vmferry had to set the constraint cli-prefer-{vm} "
-        if note in call.stdout:
+        how = f"set the constraint cli-prefer-{vm} |suspend \\S+ until `vmferry clear {vm}`"
+        if re.search(f"to keep {vm} on {nodes[0]}, vmferry had to ({how})", call.stdout):
             pins.append(f"cli-prefer-{vm} (node={nodes[0]} ")
     return pins

@@ -72,6 +72,13 @@ class Logbook:
         """Let the judges ignore what has happened so far."""
         self._record.began = time.time()
 
+    def note_killed(self, vm: str, since: float) -> None:
+        """Note that it was the stop of its storage, and not its own, that has ended this guest."""
+        with self._lock:
+            for outage in self._record.outages:
+                if outage.vm == vm and outage.began >= since and outage.cause is Cause.STOPPED:
+                    outage.cause = Cause.CRASHED
+
     def read(self) -> Record:
         assert self._thread.is_alive(), "the logbook is no longer kept"
         with self._lock:

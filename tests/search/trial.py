@@ -31,7 +31,7 @@ from search.defaults import find_longest_silence_s, prepare_nodes
 from search.desk import OPERATOR, Desk
 from search.forecasts import find_false_warnings, list_endangered, list_open_actions
 from search.goals import find_broken_plan, find_unmet
-from search.limits import has_arrived_before_mount, list_announced_pins
+from search.limits import has_arrived_before_mount, list_announced_pins, may_lose_storage
 from search.logbook import Logbook
 from search.oracle import Observation, find_faults, observe, read_log, read_roles
 from search.reports import find_untrue_check, find_untrue_findings
@@ -249,7 +249,7 @@ class _Trial:
         self.state = observe(lab)
         reports = self._ask_for_reports()
         complaints = [
-            *self._judge_harm(step, calls, before),
+            *self._judge_harm(step, calls, before, began),
             *(f"guest: two guests of {vm} ran" for vm in lab.consoles.ran_twice(printed)),
             *self._judge_result(step, calls, before),
             *self._late,
@@ -400,7 +400,9 @@ class _Trial:
             calls.append(self._desk.run(Command(f"clear {min(left)}{consent}"), COLLEAGUE))
         return calls
 
-    def _judge_harm(self, step: str, calls: Sequence[Call], before: Observation) -> Iterator[str]:
+    def _judge_harm(
+        self, step: str, calls: Sequence[Call], before: Observation, began: float
+    ) -> Iterator[str]:
         main, after = calls[0], self.state
         consent = {vm for call in calls for vm in call.consent}
         if main.command.verb == "abort" and main.code == REFUSED:
@@ -408,9 +410,12 @@ class _Trial:
         if step.startswith(f"{FAILING} "):  # No warning is about the way back.
             yield from (f"warning: {each}" for each in find_false_warnings(main, before, after))
         if main.failed_copy or any(call.command.verb == "abort" for call in calls[1:]):
-            plans = (plan for call in calls if call.code != REFUSED for plan in call.plans)
+            plans = [plan for call in calls if call.code != REFUSED for plan in call.plans]
             failed = step.split()[1]
             warned = {vm for plan in plans for vm in list_endangered(plan, failed)} - consent
+            if failed not in consent and any(may_lose_storage(plan, failed) for plan in plans):
+                warned.add(failed)
+                self._logbook.note_killed(failed, since=began)
             self.result.warned += sum(
                 before.boot_ids.get(vm) != after.boot_ids.get(vm) for vm in warned
             )
