@@ -41,6 +41,8 @@ class BoardTrial(Trial):
         self._steps = [Step(each, self.fill(each.line).split()) for each in self._visit.steps]
         self._planned_on = None
         """The world when the latest plan was shown."""
+        self._open_at_plan: list[Step] = []
+        """The steps that were under way then."""
         self._kept: set[str] = set()
         """The ids of the constraints that a confirmed plan keeps."""
         self._evacuated: set[str] = set()
@@ -88,6 +90,7 @@ class BoardTrial(Trial):
 
     def note_new_plan(self) -> None:
         self._planned_on = self.state.kept()
+        self._open_at_plan = self.main.list_open_steps()
 
     def note_confirmation(self, step: Step, proposal: AnyProposal) -> None:
         self._note(f"{step} is confirmed")
@@ -126,9 +129,10 @@ class BoardTrial(Trial):
             self._complain(check_exit_code(self._narrow_to(whole), whole))
 
     def _is_reserved(self, vm: str) -> bool:
-        """Tell whether the board evacuates a node, or moves a VM that takes this one along."""
+        """Tell whether the board evacuates a node, or moves a VM that takes this one along, or
+        did so when it showed the plan."""
         guests = self.state.guests
-        for step in self.main.list_open_steps():
+        for step in (*self._open_at_plan, *self.main.list_open_steps()):
             if step.operation.has_queue or guests[step.subject].colocated_with == vm:
                 return True
         return False
@@ -140,14 +144,15 @@ class BoardTrial(Trial):
         return bool(self.obstacles.find(stopped & self._evacuated))
 
     def _would_divert_another(self, step: Step) -> bool:
-        """Tell whether a drop that was not sent would change the target of a VM that a disturbance
-        is just driving from its node."""
+        """Tell whether a drop that was not sent would change the target of a VM that a disturbance,
+        or the colleague's evacuation, is just driving from its node."""
         is_sent = step.subject in self.conduct[self.main].touched
-        if is_sent or step.operation.has_queue or self.state.now - self.disturbed_at > BLIND_S:
+        if is_sent or step.operation.has_queue:
             return False
         anyway = foresee(self.witness)
         guests = foresee(self.witness, self.fill(step.operation.bare[0])).state.guests
-        others = anyway.moved - {step.subject}
+        driven = anyway.moved if self.state.now - self.disturbed_at <= BLIND_S else set()
+        others = {*driven, *self._evacuated} - {step.subject}
         return any(guests[vm].host != anyway.state.guests[vm].host for vm in others)
 
     def _judge_success(self, steps: list[Step]) -> None:

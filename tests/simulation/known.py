@@ -12,12 +12,55 @@ KNOWN_COMPLAINTS = {
             for command in ("why web1", "since")
         ]
     },
-    # A colleague bans web1 in the instant in which the evacuation puts it into maintenance mode.
-    "0 said:evacuate-busy hand-bans-it@14": {
+    # A colleague moves db between two writes of the start, which change only its marks.
+    "8597 said:start-cluster hand-moves-other@2": {
         Limit.LAST_WRITER: [
-            f"{command}: 'web1 was banned from bravo (cli-ban-web1-on-bravo)' was done by carl, "
-            "not by root"
+            "since: 'db was told to run on bravo (cli-prefer-db)' was done by carl, not by root"
+        ]
+    },
+    # alpha dies just before the stop of web1 is written, and Pacemaker sees both at once.
+    "8478 said:stop source-dies@1": {
+        Limit.RACE: [
+            f"{command}: wrong intention: web1 lost with its node on alpha from 1.8 s to now, but "
+            "really web1 was down on alpha from 1.5 s to now (its node died or was fenced)"
             for command in ("since", "why web1")
+        ]
+    },
+    # The DC dies while it starts spare.
+    "8730 said:start operator-hesitates@1 dc-dies@4": {
+        Limit.UNRECORDED_START: [
+            f"{command} spare was down on delta from 21.0 s to 31.0 s (its node died or was fenced)"
+            for command in ("since: omits an outage:", "report: omits")
+        ]
+    },
+    # A colleague sets allow-migrate=false on web1 while it waits for the migration of web2.
+    "8074 migrate-busy dc-dies@1 hand-edits-it@7": {Limit.RACE: ["web1 was stopped"]},
+    # A colleague sets allow-migrate=false again while the finished fix waits for other VMs.
+    "8328 fix hand-standby@3 other-guest-off@5 hand-edits-it@9": {
+        Limit.OUTDATED_RESULT: [
+            "ann's `fix web1 --yes` exited with 0, but has not done it: "
+            "web1 is set up for live migration"
+        ]
+    },
+    # web2 migrates with web1, and could not stay with it without a restart.
+    "8117 abort": {
+        Limit.TIED_MIGRATION: [
+            "ann's `abort web1 --yes` failed needlessly: web1: --yes does not cover stopping or "
+            "rebooting web2 → add --allow-reboot to allow it; nothing was changed"
+        ]
+    },
+    # db dies while it is held, and a colleague sends it to a node where its disks are not known.
+    "8241 migrate hand-adds-order@1 other-guest-off@7 hand-moves-other@8": {
+        Limit.HARMFUL_START: ["what is left keeps db down"]
+    },
+    # No node is left online. `check` is CRITICAL, and has web1's maintenance mode among "2 more".
+    "8266 ban hand-standby@5 hand-edits-other@8 source-silent@17": {
+        Limit.ABANDONED_HOLD: [
+            "`check` does not tell of what is left: "
+            + ", ".join(
+                f"vmferry-web1-00000000-{name}"
+                for name in ("by", "format", "maintenance", "run", "set-1", "since")
+            )
         ]
     },
     # A colleague puts a target into standby as the evacuation removes its settings. Pacemaker then

@@ -202,6 +202,14 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "0 refresh guest-off@1",
         "7069 evacuate-standby hand-adds-order@1",
         "7497 drop-several hand-adds-order@6 answer-lost@24",
+        "8008 drop-beside",
+        "8090 prefer arrival-fails@8 target-silent@10",
+        "8211 drop-beside hand-brings-other@1 target-dies@10 command-fails@20",
+        "8239 drop-evacuating operator-hesitates@2",
+        "8478 within-obstacles probes-fail@2",
+        "8086 said:move hand-bans-it@8",
+        "8590 said:unmanage guest-off@1",
+        "8793 said:drop-evacuating hand-edits-it@4",
     ][:: sized(1, quick=10)],
 )
 def test_cases_from_longer_searches_raise_no_complaint(case: str) -> None:

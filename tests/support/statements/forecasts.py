@@ -33,8 +33,9 @@ def judge_forecast(
         if vm not in record.vms or each["fate"] == "does not fit":
             continue  # Pacemaker starts a VM that does not fit, and anything may come of it.
         target = None if each["fate"] in _DOWN else each["target"] or each["node"]
-        if target != places[vm] or (each["fate"] in (*_DOWN, *_REBOOTS)) != (vm in hit):
-            real = f"{'went down' if vm in hit else 'kept running'} and is on {places[vm]}"
+        was_down = vm in hit or places[vm] is None  # Its guest may have ended before.
+        if target != places[vm] or (each["fate"] in (*_DOWN, *_REBOOTS)) != was_down:
+            real = f"{'went down' if was_down else 'kept running'} and is on {places[vm]}"
             found.append(f"foretells that {vm} {each['fate']} ({target}), but it {real}")
     if loss["survived"] and (down := sorted(vm for vm in hit if places[vm] is None)):
         found.append(f"calls it survived, but {', '.join(down)} stayed down")
