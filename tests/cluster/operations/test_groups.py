@@ -8,7 +8,7 @@ from lab.pace import held, hurried
 from search.traits import configured
 from support.engine.aftermath import in_maintenance
 from support.engine.copies import Log, fail_copy, is_copying
-from support.engine.operator import DONE
+from support.engine.operator import DONE, FAILED
 
 
 @contextmanager
@@ -44,7 +44,7 @@ def test_a_failed_second_migration_is_repeated(operator, aftermath, lab):
 
 
 @pytest.mark.variant
-def test_an_evacuation_goes_on_after_the_second_try_of_a_tied_vm(operator, aftermath, lab):
+def test_an_evacuated_vm_migrates_back_if_its_primary_cannot_follow(operator, aftermath, lab):
     with configured(lab, ["order web1 web2", "colocation web1 web2 INFINITY"], slow=["web2"]):
         aftermath.begin()
         with operator.running("evacuate", "alpha", "--yes") as evacuation:
@@ -52,7 +52,6 @@ def test_an_evacuation_goes_on_after_the_second_try_of_a_tied_vm(operator, after
                 evacuation.until(lambda: is_copying(lab, "web2"), "the second copy")
                 fail_copy(lab, "web2")
             with hurried(lab):
-                evacuation.end().expect(DONE)
-        assert lab.where("web1") == lab.where("web2") != "alpha"
-        operator.run("unstandby", "alpha", "--yes").expect(DONE)
+                evacuation.end().expect(FAILED)
+        assert lab.where("web1") == lab.where("web2") == "alpha"
         aftermath.check()
