@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ctypes
 import os
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -54,6 +55,15 @@ def enter(namespace: int) -> None:
     if libc.setns(namespace, CLONE_NEWNET):
         raise LabError(f"cannot enter a network: {os.strerror(ctypes.get_errno())}")
     os.close(namespace)
+
+
+_OUTSIDE = namespace_of("self")
+
+
+def outside_the_lab(function, *arguments):
+    """Call it in the network from which packages are fetched."""
+    with ThreadPoolExecutor(1, initializer=lambda: enter(os.dup(_OUTSIDE))) as pool:
+        return pool.submit(function, *arguments).result()
 
 
 @dataclass(frozen=True, slots=True)

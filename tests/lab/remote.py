@@ -15,6 +15,7 @@ from pathlib import Path
 from xml.etree.ElementTree import Element, SubElement, fromstring, tostring
 
 from lab import cache, cib, packages
+from lab.network import outside_the_lab
 from lab.releases import HOST, Root
 from lab.system import LabError, call, write
 
@@ -52,7 +53,7 @@ def add_key(upper: Path, root: Root) -> None:
 
 def make_remote(upper: Path, root: Root) -> None:
     """Turn the disk of a new member into that of a remote node."""
-    shutil.copy(_fetch_daemon(root), upper / DAEMON)
+    shutil.copy(outside_the_lab(_fetch_daemon, root), upper / DAEMON)
     (upper / "var/lib/pacemaker/cib/cib.xml").unlink()
     (upper / "etc/corosync/corosync.conf").unlink()
     lists = (root.text(f"var/lib/dpkg/info/{name}.list") for name in ("pacemaker", "corosync"))

@@ -11,9 +11,10 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from lab import cache, packages, seed
+from lab.network import outside_the_lab
 from lab.system import call, write
 from support.install.builds import CACHE, built
-from support.install.machine import in_new_machine, outside_the_lab
+from support.install.machine import in_new_machine
 from support.install.main_job import drag_on_the_board, migrate_with_progress
 from support.paths import ROOT
 

@@ -9,8 +9,8 @@ from pathlib import Path
 
 from platformdirs import user_cache_path
 
+from lab.network import outside_the_lab
 from lab.system import call
-from support.install.machine import outside_the_lab
 from support.paths import ROOT
 
 CACHE = user_cache_path("vmferry-dist")

@@ -5,16 +5,14 @@ import re
 import subprocess
 import sys
 from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from lab import cache, network, releases, seed
+from lab import cache, releases, seed
+from lab.network import outside_the_lab
 from lab.system import LabError, call, write
 from support.paths import ROOT
 
 USER, HOME = "op", "/home/op"
-OUTSIDE = network.namespace_of("self")
-"""Where packages are fetched from. Tests on the lab are in its network."""
 
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C.UTF-8"}
 
@@ -89,12 +87,6 @@ class Machine:
     def _enter(self, *words: object) -> list[str]:
         script = ("unshare", "--mount", "sh", "-c", ENTER, "sh", self._root, self._directory)
         return [str(word) for word in (*script, *words)]
-
-
-def outside_the_lab(function, *arguments):
-    """Call it in the network from which packages are fetched."""
-    with ThreadPoolExecutor(1, initializer=lambda: network.enter(os.dup(OUTSIDE))) as pool:
-        return pool.submit(function, *arguments).result()
 
 
 def in_new_machine(

@@ -5,7 +5,7 @@ import sys
 from functools import partial
 from pathlib import Path
 
-from support.install.machine import outside_the_lab
+from lab.network import outside_the_lab
 from support.paths import ROOT
 
 
