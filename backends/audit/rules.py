@@ -76,7 +76,10 @@ def _has_left(cluster: Cluster, vm: VM, loss: Loss) -> bool:
 
 
 def _of_the_lost(cluster: Cluster, vm: VM, node: str, loss: Loss, action: Action | None) -> VMFate:
-    target = action.target if action is not None and not action.is_blocked else None
+    target = None
+    if action is not None and not action.is_blocked:
+        # Between migrate_to and migrate_from, the scheduler restarts the VM where it has arrived.
+        target = action.target or (action.source if action.kind in _INTERRUPTS else None)
     if target is not None and target not in loss.nodes:
         down = why_no_libvirt(cluster, target)
         why = (

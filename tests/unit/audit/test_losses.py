@@ -70,6 +70,12 @@ def test_a_copy_may_have_ended_in_the_cib_that_the_scheduler_has_read(is_held):
     assert judge_loss(cluster, ALPHA, []).is_survived is not is_held
 
 
+def test_a_vm_that_is_switching_over_comes_back_on_its_target():
+    restart = Action(ActionKind.RESTART, "web1", "bravo", None)
+    (fate,) = judge_loss(make_cluster(vm("web1")), ALPHA, [restart]).vms
+    assert (fate.fate, fate.target) == (Fate.STARTED, "bravo")
+
+
 def test_a_vm_that_somebody_has_stopped_need_not_come_back() -> None:
     cluster = make_cluster(replace(vm("web1"), target_role="Stopped"))
     assert judge_loss(cluster, ALPHA, []).is_survived
