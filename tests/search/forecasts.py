@@ -36,6 +36,14 @@ def _list_turns(plan: dict) -> list[dict]:
     return plan["nodes"] if "left_out" in plan else []
 
 
+def has_left_away_as_foretold(call: Call) -> bool:
+    """Return whether a rolling reboot has finished without a VM that its plan had staying away."""
+    turns = (turn for plan in call.plans for turn in _list_turns(plan))
+    foretold = {each["vm"] for turn in turns for each in turn["not_back"]}
+    last = call.documents[-1] if call.documents else {}
+    return bool(last.get("finished")) and any(each["vm"] in foretold for each in last["not_back"])
+
+
 def list_open_actions(call: Call, roles: Roles) -> set[str]:
     """Name the actions of the call's plan whose result Pacemaker does not show."""
     plan = call.plans[-1] if call.plans else {}

@@ -29,7 +29,12 @@ from search.colleague import DISCONNECT, HAND, LOSE, do_by_hand
 from search.copies import set_speed
 from search.defaults import find_longest_silence_s, prepare_nodes
 from search.desk import OPERATOR, Desk
-from search.forecasts import find_false_warnings, list_endangered, list_open_actions
+from search.forecasts import (
+    find_false_warnings,
+    has_left_away_as_foretold,
+    list_endangered,
+    list_open_actions,
+)
 from search.goals import find_broken_plan, find_unmet
 from search.limits import has_arrived_before_mount, list_announced_pins, may_lose_storage
 from search.logbook import Logbook
@@ -453,7 +458,8 @@ class _Trial:
         if calls[-1].command.has("--continue") and calls[-1].code == 0:
             unmet = find_unmet(command, before, after)
             yield from (f"goal: --continue exited with 0, but {each}" for each in unmet)
-        if calls[-1].command.has("--start") and call.code in (0, INTERRUPTED):
+        is_ended = calls[-1].command.has("--start") and call.code in (0, INTERRUPTED)
+        if is_ended and not has_left_away_as_foretold(calls[-2]):
             yield f"goal: it could not be continued: {calls[-2].last_words}"
         is_disturbed = call.failed_copy if step.startswith(FAILING) else step.startswith(MISHAPS)
         if is_disturbed and call.code != REFUSED and not (call.failed_copy and call.code == 0):
