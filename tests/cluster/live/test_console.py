@@ -10,8 +10,9 @@ import pytest
 
 from backends.journal.store import Journal
 from lab import Lab
+from lab.pace import held
 from support.app_operator import at_the_app
-from support.engine.acting import move
+from support.engine.acting import beside, move
 from support.live.fixtures import Connect
 from support.waiting import until
 
@@ -38,7 +39,10 @@ async def test_no_tick_is_missing_and_no_stream_stays_open(
             return [int(tick) for tick in re.findall(r"tick=(\d+)\n", terminal.text())]
 
         for number in range(10):
-            await move(backend, "app1", lab.nodes[number % 3], journal)
+            async with beside(move(backend, "app1", lab.nodes[number % 3], journal)) as moving:
+                with held(lab, "app1"):  # Its copy can be over before any state has shown it.
+                    await until(lambda: open_consoles(lab) == 2, "the console on the target")
+                await moving
         last = (await asyncio.to_thread(lab.wait_guest, "app1")).ticks
         await until(lambda: max(ticks()) >= last, "the newest tick")
         assert [tick for tick in ticks() if first <= tick <= last] == list(range(first, last + 1))
