@@ -14,6 +14,7 @@ from backends.model.plan import BLOCKED, Action, ActionKind
 from backends.model.replace import replace
 
 _INTERRUPTS = frozenset({ActionKind.MOVE, ActionKind.RESTART, ActionKind.RECOVER})
+_AFTER_THE_COPY = frozenset({Phase.SWITCHING, Phase.STOPPING})
 
 
 def judge_loss(
@@ -65,14 +66,21 @@ def _is_to_stop(vm: VM) -> bool:
 
 
 def _has_left(cluster: Cluster, vm: VM, loss: Loss) -> bool:
-    """At the end of a migration the guest runs on the target, but its node is the source. The
-    scheduler may also have read a newer CIB, in which the copy has ended."""
+    """At the end of a migration the guest runs on the target, but its node is the source."""
     move = cluster.migration(vm.id)
     if move is None or move.target in loss.nodes or not loss.quorum:
         return False
-    if move.phase is Phase.COPYING:
-        return _why_lost(cluster, vm, loss, None) is None
-    return move.phase in (Phase.SWITCHING, Phase.STOPPING)
+    return move.phase in _AFTER_THE_COPY
+
+
+def with_ended_copies(cluster: Cluster, newer: Cluster) -> Cluster:
+    """A copy may end while the nodes are asked. The scheduler then sees the VM on its target."""
+    migrations = []
+    for move in cluster.migrations:
+        vm, now = newer.vm(move.vm), newer.migration(move.vm)
+        has_ended = now.phase in _AFTER_THE_COPY if now else vm and vm.node == move.target
+        migrations.append(replace(move, phase=Phase.SWITCHING) if has_ended else move)
+    return replace(cluster, migrations=tuple(migrations))
 
 
 def _of_the_lost(cluster: Cluster, vm: VM, node: str, loss: Loss, action: Action | None) -> VMFate:

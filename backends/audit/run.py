@@ -17,6 +17,7 @@ from backends.audit.rules import (
     find_fenced_next,
     judge_loss,
     list_held_vms,
+    with_ended_copies,
     without_fencing,
 )
 from backends.audit.survey import Survey, survey_nodes
@@ -68,6 +69,7 @@ async def audit_before_and_after(backend: Backend, planned: PlannedMoves) -> tup
     survey = await _survey(backend, cluster)
     losses = _losses(survey, 1)
     now, then = await backend.compare_losses(losses, planned) if losses else ({}, {})
+    cluster = with_ended_copies(cluster, backend.cluster)
     _, before = await _judge(backend, cluster, survey, losses, now, None)
     moved, after = await _judge(backend, cluster, survey, losses, then, planned)
     return _complete(cluster, before, None), _complete(moved, after, None)
@@ -95,6 +97,7 @@ async def ask_scheduler(
     survey = await _survey(backend, cluster)
     losses = _losses(survey, 2 if pairs else 1)
     responses = await backend.simulate_losses(losses, planned) if losses else {}
+    cluster = with_ended_copies(cluster, backend.cluster)
     return await _judge(backend, cluster, survey, losses, responses, planned)
 
 

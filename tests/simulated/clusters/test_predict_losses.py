@@ -41,3 +41,21 @@ async def test_no_moment_of_a_migration_looks_like_a_lost_guest():
             phases |= {each.phase for each in backend.cluster.migrations}
             assert (await audit(backend)).is_survived, backend.cluster.migrations
         assert {Phase.COPYING, Phase.SWITCHING} <= phases
+
+
+async def test_a_migration_that_ends_while_the_nodes_are_asked_raises_no_alarm(monkeypatch):
+    async with SimulatedBackend(4, 8, 1, 0, "calm") as backend:
+        source = backend.cluster.vm("web1").node
+        target = next(n.name for n in backend.cluster.nodes if n.name != source)
+        backend.world.execute(constraint_commands.move("web1", target).argv)
+        while not any(each.phase is Phase.COPYING for each in backend.cluster.migrations):
+            await backend.advance(0.25)
+        simulate_losses = backend.simulate_losses
+
+        async def after_the_migration(*arguments):
+            await backend.advance(120)
+            assert backend.cluster.vm("web1").nodes == (target,)
+            return await simulate_losses(*arguments)
+
+        monkeypatch.setattr(backend, "simulate_losses", after_the_migration)
+        assert (await audit(backend)).is_survived

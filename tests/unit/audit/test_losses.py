@@ -63,11 +63,10 @@ def test_what_is_blocked_while_an_operation_holds_another_vm_raises_no_alarm():
     assert not judge_loss(cluster, ALPHA, []).is_survived
 
 
-@pytest.mark.parametrize("is_held", [False, True])
-def test_a_copy_may_have_ended_in_the_cib_that_the_scheduler_has_read(is_held):
+def test_a_vm_with_no_other_place_is_lost_until_its_copy_has_ended():
     copy = Migration("web1", "alpha", "bravo", Phase.COPYING)
-    cluster = replace(make_cluster(replace(vm("web1"), maintenance=is_held)), migrations=(copy,))
-    assert judge_loss(cluster, ALPHA, []).is_survived is not is_held
+    cluster = replace(make_cluster(vm("web1")), migrations=(copy,))
+    assert not judge_loss(cluster, ALPHA, []).is_survived
 
 
 def test_a_vm_that_is_switching_over_comes_back_on_its_target():
