@@ -63,6 +63,8 @@ def with_outages(
             up_since = guest.up_since(down.outage.node, down.outage.began)
             if up_since is None:  # A cleanup has erased the history since the guest came there.
                 up_since = _find_arrival([entries[number] for number in numbers], down.outage)
+            if up_since is None and inputs:  # It came there before the first input.
+                up_since = guest.up_since(down.outage.node, inputs[0].at)
             end = end_of(down.outage, ends.get(vm, ()), up_since)
             outage = exact(down.outage, end, logged, [entries[number] for number in nodes])
             for number in down.numbers:

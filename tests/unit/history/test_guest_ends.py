@@ -64,6 +64,16 @@ def test_a_restart_on_the_same_node_begins_with_the_end_of_the_guest() -> None:
     assert (outage.kind, outage.began) == (OutageKind.REBOOTED, 1028.5)
 
 
+def test_a_cleanup_does_not_hide_the_end_of_a_guest_that_ran_before_the_first_input() -> None:
+    runs = {("web", "alpha"): [operation("start", 900)]}
+    probed = {("web", "alpha"): [operation("monitor", 1000, rc=7, call=12)]}
+    again = {**probed, ("web", "bravo"): [operation("start", 1003, 2, call=14)]}
+    inputs = [taken(cib(at, vms), at) for at, vms in ((950, runs), (1002, probed), (1100, again))]
+    ends = [GuestEnd("alpha", 800, "shutdown"), GuestEnd("alpha", 970, "killed")]
+    (outage,) = outages(ungrouped_timeline(inputs, ends={"web": ends}).entries)
+    assert (outage.began, outage.ended) == (970, 1005)
+
+
 @pytest.mark.parametrize(
     ("sender", "reason"),
     [("/usr/sbin/libvirtd", "shutdown"), ("<unknown process>", "shutdown"), ("-bash", "killed")],
