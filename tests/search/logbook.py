@@ -174,6 +174,14 @@ class Logbook:
                 if task != "probe" and result.lower() not in ("ok", "cancelled"):
                     is_copy = task.startswith("migrate_")
                     self.note(Kind.MIGRATION_FAILED if is_copy else Kind.FAILED, vm, where)
+                elif task == "start":
+                    self._note_started(vm)
+
+    def _note_started(self, vm: str) -> None:
+        """The process appears early in a start. libvirt lets the guest run only near its end."""
+        own = [each for each in self._record.outages if each.vm == vm]
+        if own and own[-1].ended and not own[-1].starting_s:
+            own[-1].starting_s = time.time() - own[-1].ended
 
     def _read_configuration(self) -> None:
         """Each node writes the configuration to its disk after every change."""

@@ -65,7 +65,7 @@ def judge_report(
         rounding_s = 60 if span_s >= 3600 else 1
         error_s = span_s - (real.ended - real.began)
         slack_s = 2 * tolerance_s + rounding_s
-        return -slack_s - _allow_delay(real, noticed_s) <= error_s <= slack_s
+        return -slack_s - _allow_delay(real, noticed_s) <= error_s <= slack_s + real.starting_s
 
     for vm, span_s in told:
         if vm in record.vms and not any(fits(real, vm, span_s) for real in record.outages):
@@ -131,7 +131,9 @@ def _list_errors(
     if told["ended"] is None:
         if real.ended is not None and real.ended < asked_at - tolerance_s:
             yield "end"
-    elif real.ended is None or abs(told["ended"] - real.ended) > tolerance_s:
+    elif real.ended is None or not (
+        -tolerance_s <= told["ended"] - real.ended <= tolerance_s + real.starting_s
+    ):
         yield "end"
 
 

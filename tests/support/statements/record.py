@@ -25,7 +25,8 @@ class Cause(Enum):
 class Outage:
     """A guest did not run. `node`: where it had run. `ended`: when it ran again, if it has.
     `wanted`: whether its target role was Stopped; `None` if the witness does not know.
-    `unnoticed_s`: for how long the cluster could not know of it, if more than usual."""
+    `unnoticed_s`: for how long the cluster could not know of it, if more than usual.
+    `starting_s`: for how long its start went on after its process had appeared."""
 
     vm: str
     node: str | None
@@ -34,6 +35,7 @@ class Outage:
     ended: float | None = None
     wanted: bool | None = None
     unnoticed_s: float = 0
+    starting_s: float = 0
 
 
 class Kind(Enum):
