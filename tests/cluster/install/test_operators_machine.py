@@ -30,7 +30,7 @@ def _install(machine):
     write(site / "widgets/__init__.py", "raise SystemExit('of another project')")
     machine.install(f"/srv/{wheel.name}[libvirt]")
     clone = machine.path(f"{HOME}/vmferry.git")
-    call("git", "clone", "--quiet", "--bare", ROOT, clone)
+    call("git", "clone", "--quiet", "--bare", "--no-local", ROOT, clone)
     call("chown", "--recursive", f"--reference={machine.path(HOME)}", clone)
     machine.install("--suffix=-git", f"vmferry @ git+file://{HOME}/vmferry.git")
 
