@@ -149,6 +149,19 @@ def test_record_2_restores_the_home_that_its_move_has_displaced() -> None:
     assert not root.xpath("//op/@on-fail | //*[starts-with(@id, 'vmferry-')]")
 
 
+def test_record_3_lets_its_vm_migrate_again() -> None:
+    cib = (SAMPLES / "9dd52366-consented-reboot/cib.xml").read_bytes()
+    assert b'name="vmferry-format" value="3"' in cib
+    root = etree.fromstring(cib)
+    allow_migrate = "//primitive[@id='web2']/*/nvpair[@name='allow-migrate']/@value"
+    assert root.xpath(allow_migrate) == ["false"]
+    clear = constraint_commands.clear("web2")
+    patch = Editor(cib, new_owner("run")).write([clear], parse_cib(cib).records, ())
+    apply_patch(root, patch.argv[-1])
+    assert root.xpath(allow_migrate) == ["true"]
+    assert not root.xpath("//*[@id='cli-prefer-web2' or starts-with(@id, 'vmferry-')]")
+
+
 def test_protection_and_tuning_of_the_journal_are_taken_back_in_the_real_cib() -> None:
     folder = SAMPLES / "8a14daca-migrate-killed"
     notes = (read(path.read_bytes()).entries[1:] for path in folder.glob("*.jsonl"))
