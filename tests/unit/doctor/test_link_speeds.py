@@ -4,72 +4,157 @@ from __future__ import annotations
 
 import os
 import subprocess
-from collections.abc import Mapping
 from pathlib import Path
 
 import pytest
 
-from backends.doctor.checks.resource.timeouts import judge, link_bytes_per_s, probes
+from backends.doctor.checks.resource.timeouts import judge, link_bytes_per_s, link_probe
 from support.doctor.cases import GiB, make, only, resource, vm
 
-ROUTE = "10.0.0.2 dev br0 src 10.0.0.1 uid 0 \\    cache "
-"""`ip -o route get` of iproute2 6.1."""
+
+def card(speed, carrier=1):
+    return {"device/vendor": "0x8086", "speed": speed, "carrier": carrier}
 
 
-def told(tmp_path: Path, speeds: Mapping[str, str], below: Mapping[str, str]) -> dict[str, int]:
-    """What the probe prints where /sys has these links, and these below others."""
-    for link, speed in speeds.items():
-        directory = tmp_path / "net" / link
-        directory.mkdir(parents=True)
-        (directory / "speed").write_text(f"{speed}\n")
-        if link.startswith("vnet"):
-            (directory / "tun_flags").write_text("0x1002\n")
-    for link, above in below.items():
-        (tmp_path / "net" / above / f"lower_{link}").symlink_to(tmp_path / "net" / link)
-    (tmp_path / "ip").write_text(f"#!/bin/sh\necho '{ROUTE}'\n")
-    (tmp_path / "getent").write_text("#!/bin/sh\necho '10.0.0.2 STREAM bravo'\n")
-    for name in ("ip", "getent"):
+def above(*lower, speed=10000):
+    """A VLAN, macvlan or team, which repeats or adds up what the links below it report."""
+    return {"speed": speed, "carrier": 1, "type": 1} | {f"lower_{name}": "" for name in lower}
+
+
+def bridge(*ports):
+    return above(*ports) | {"bridge/stp_state": 0}
+
+
+def bond(mode, active, *members):
+    return above(*members, speed=20000) | {"bonding/mode": mode, "bonding/active_slave": active}
+
+
+VETH = above()
+TAP = above() | {"tun_flags": "0x1002"}
+LINKS = {
+    "slow": card(1000),
+    "fast": card(25000),
+    "fast2": card(25000),
+    "unplugged": card(-1, carrier=0),
+    "disabled": card("", carrier=""),
+    "virtio": card(-1),
+    "vnet0": TAP,
+    "veth0": VETH,
+}
+OVS = """
+shift
+case $* in
+  'iface-to-br mgmt.1' | 'iface-to-br to-ex') echo br-int ;;
+  'iface-to-br to-int' | 'br-to-parent vlan7') echo br-ex ;;
+  'br-to-parent br-'*) echo "$2" ;;
+  'list-ifaces br-int') printf '%s\\n' mgmt.1 to-ex vnet0 vxlan0 ;;
+  'list-ifaces br-ex') printf '%s\\n' fast fast2 to-int unplugged veth0 ;;
+  'list-ifaces br-guests' | 'list-ifaces vlan7') echo vnet0 ;;
+  'get interface to-ex options:peer') echo '"to-int"' ;;
+  'get interface to-int options:peer') echo to-ex ;;
+  *) exit 1 ;;
+esac
+"""
+"""Answers like ovs-vsctl 3.1. br-ex has a bond, the fake bridge vlan7 and a patch to br-int."""
+
+
+def ask(tmp_path: Path, links, routes, ovs="exit 1") -> dict[str, int]:
+    """Return the probe's Mbit/s by name. `routes`: the link by which each name is reached."""
+    for link, files in (LINKS | links).items():
+        for name, text in files.items():
+            path = tmp_path / "net" / link / name
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_text(f"{text}\n")
+    cases = "".join(
+        f"{name}) echo '10.0.0.2 dev {link} src 10.0.0.1 uid 0 \\    cache ' ;;"
+        for name, link in routes.items()
+        if link
+    )
+    tools = {"ip": f"case $4 in {cases} esac", "getent": 'echo "$2 STREAM"', "ovs-vsctl": ovs}
+    for name, text in tools.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{text}\n")
         (tmp_path / name).chmod(0o755)
-    (probe,) = probes(make(), "alpha")
-    script = probe.script.replace("/sys/class/net", str(tmp_path / "net"))
+    script = link_probe(routes).script.replace("/sys/class/net", str(tmp_path / "net"))
     environment = {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
     answer = subprocess.run(
         ["sh", "-c", script], env=environment, capture_output=True, text=True, check=True
     )
-    return link_bytes_per_s(answer.stdout)
+    assert not answer.stderr
+    return {name: each * 8 // 10**6 for name, each in link_bytes_per_s(answer.stdout).items()}
+
+
+STACKS = {
+    "a card": ({"top": card(1000)}, 1000),
+    "a card without a speed": ({"top": card(-1)}, None),
+    "-1 in 16 bits": ({"top": card(65535)}, None),
+    "-1 in 32 bits": ({"top": card(4294967295)}, None),
+    "guests beside a slow card": ({"top": bridge("slow", "vnet0", "veth0")}, 1000),
+    "guests beside a fast card": ({"top": bridge("fast", "vnet0", "veth0")}, 25000),
+    "only guests": ({"top": bridge("vnet0", "veth0")}, None),
+    "an empty bridge": ({"top": bridge()}, None),
+    "guests beside virtio": ({"top": bridge("virtio", "vnet0")}, None),
+    "unequal ports": ({"top": bridge("fast", "slow")}, 1000),
+    "a port without a speed": ({"top": bridge("fast", "virtio")}, None),
+    "ports that are down": ({"top": bridge("fast", "unplugged", "disabled")}, 25000),
+    "a VLAN on a bridge": ({"top": above("br0"), "br0": bridge("slow", "vnet0")}, 1000),
+    "a team": ({"top": above("fast", "fast2", speed=50000)}, 25000),
+    "LACP": ({"top": bond("802.3ad 4", "", "fast", "fast2", "unplugged")}, 25000),
+    "a slow backup": ({"top": bond("active-backup 1", "fast", "fast", "slow")}, 25000),
+    "a fast backup": ({"top": bond("active-backup 1", "slow", "fast", "slow")}, 1000),
+    "no active member": ({"top": bond("active-backup 1", "", "unplugged")}, None),
+    "load balancing": ({"top": bond("balance-alb 6", "fast", "fast", "slow")}, 1000),
+    "a bridge on a VLAN on a bond": (
+        {
+            "top": bridge("bond0.7", "vnet0"),
+            "bond0.7": above("bond0"),
+            "bond0": bond("802.3ad 4", "", "fast", "fast2"),
+        },
+        25000,
+    ),
+    "WireGuard": ({"top": {"carrier": 1, "type": 65534}, "ovs-system": above("fast")}, None),
+    "OpenVPN": ({"top": TAP}, None),
+    "a container": ({"top": VETH}, 10000),
+}
+
+
+@pytest.mark.parametrize("stack", STACKS)
+def test_a_link_has_the_speed_of_the_hardware_below_it(tmp_path: Path, stack: str) -> None:
+    links, expected = STACKS[stack]
+    assert ask(tmp_path, links, {"bravo": "top"}).get("bravo") == expected
 
 
 @pytest.mark.parametrize(
-    ("speeds", "below", "expected"),
+    ("link", "ovs", "expected"),
     [
-        ({"br0": "10000"}, {}, {"bravo": 1_250_000_000}),
-        ({"br0": "-1", "eno1": "1000"}, {"eno1": "br0"}, {"bravo": 125_000_000}),
-        (
-            {"br0": "", "bond0.7": "20000", "vnet0": "40000"},
-            {"bond0.7": "br0", "vnet0": "br0"},
-            {"bravo": 2_500_000_000},
-        ),
-        (
-            {"br0": "-1", "bond0": "-1", "e1": "1000"},
-            {"bond0": "br0", "e1": "bond0"},
-            {"bravo": 125_000_000},
-        ),
-        ({"br0": "-1", "virtio": "-1"}, {"virtio": "br0"}, {}),
+        ("br-ex", OVS, 25000),
+        ("vlan7", OVS, 25000),
+        ("mgmt.1", OVS, 25000),
+        ("br-guests", OVS, None),
+        ("br-ex", "exit 1", 1000),
     ],
-    ids=["its own", "a bridge", "beside a guest's", "two below each other", "nothing told"],
+    ids=["a bond", "a fake bridge", "a patch port", "only guests", "no access"],
 )
-def test_a_bridge_has_the_speed_of_what_is_below(
-    tmp_path: Path, speeds: dict[str, str], below: dict[str, str], expected: dict[str, int]
-) -> None:
-    assert told(tmp_path, speeds, below) == expected
+def test_open_vswitch_is_asked_for_its_cards(tmp_path: Path, link, ovs, expected) -> None:
+    links = {link: above(), "ovs-system": above(*LINKS.keys() - {"virtio"}) | {"carrier": ""}}
+    assert ask(tmp_path, links, {"bravo": link}, ovs).get("bravo") == expected
 
 
-def test_a_bandwidth_among_the_options_counts() -> None:
+def test_each_name_has_the_speed_of_its_own_route(tmp_path: Path) -> None:
+    routes = {"a": None, "b": "slow", "c": "slow", "d": None, "e": "fast", "f": "virtio"}
+    assert ask(tmp_path, {}, routes) == {"b": 1000, "c": 1000, "e": 25000}
+
+
+@pytest.mark.parametrize(
+    ("bandwidth", "speed", "expected"),
+    [(32, "", 32), (32, "16", 32), (32, "64", 32), (0, "16", 16)],
+)
+def test_a_bandwidth_among_the_options_replaces_the_speed(bandwidth, speed, expected) -> None:
+    options = f"--bandwidth {bandwidth} --verbose"
     own = resource(
-        parameters={"migration_transport": "tcp", "migrate_options": "--bandwidth 32 --verbose"},
+        parameters={"migration_speed": speed, "migrate_options": options},
         operations={"migrate_to": {"timeout": "60s"}},
     )
     context = make(
         {"*": {"link speeds": "alpha 10000\nbravo 10000\n"}}, vms=[(vm(memory_bytes=8 * GiB), own)]
     )
-    assert "at 32 MiB/s" in only(judge, context, "timeout of migrate_to").seen
+    assert f"at {expected} MiB/s" in only(judge, context, "timeout of migrate_to").seen

@@ -42,38 +42,88 @@ def probes(context: CheckContext, node: str) -> Iterator[Probe]:
 
 
 def link_probe(names: Iterable[str]) -> Probe:
-    """Asks for the speed of the links to these hosts."""
-    return Probe("link speeds", _LINKS.format(names=shlex.join(sorted(names))))
+    """Ask for the speed that one connection to each of these hosts gets from the hardware."""
+    return Probe("link speeds", f"set -- {shlex.join(sorted(names))}{_LINKS}")
 
 
 _LINKS = r"""
-find_fastest() {{
-  speed=$(cat "/sys/class/net/$1/speed" 2>/dev/null)
-  if [ "${{speed:-0}}" -gt 0 ]; then
-    [ "$speed" -le "${{fastest:-0}}" ] || fastest=$speed
+net=/sys/class/net
+get() { value=''; { read -r value _ <"$net/$1"; } 2>/dev/null; }
+ovs() { ovs-vsctl --timeout=1 "$@" 2>/dev/null; }
+count() {
+  get "$1/speed"
+  case $value in '' | -* | 65535 | 4294967295) value=0 ;; esac
+  [ "$value" -gt "${slowest:-$value}" ] || slowest=$value
+}
+descend() {
+  get "$1/carrier"
+  [ "$value" = 1 ] || [ ! -e "$net/$1/carrier" ] || return
+  if [ -e "$net/$1/device" ]; then count "$1"; return; fi
+  if get "$1/bonding/mode" && [ "$value" = active-backup ]; then
+    get "$1/bonding/active_slave" && descend "$value" lower
     return
   fi
-  for below in "/sys/class/net/$1"/lower_*; do
-    [ -e "$below" ] && [ ! -e "$below/tun_flags" ] && find_fastest "${{below##*/lower_}}"
+  set -- "$1" "$2" "$net/$1"/lower_*
+  if [ -d "$net/$1/bridge" ]; then
+    descend_all "$1" port
+  elif [ -e "$3" ]; then
+    descend_all "$1" lower
+  elif [ "$2" = port ]; then
+    return
+  elif command -v ovs-vsctl >/dev/null && descend_ovs "$(ovs iface-to-br "$1" || echo "$1")"; then
+    return
+  elif [ "$2" = top ] && [ -e "$net/$1/tun_flags" ]; then
+    return
+  elif [ -e "$net/ovs-system" ] && get "$1/type" && [ "$value" = 1 ]; then
+    descend_all ovs-system port
+  else
+    count "$1"
+  fi
+}
+descend_all() {
+  for below in "$net/$1"/lower_*; do [ -e "$below" ] && descend "${below##*/lower_}" "$2"; done
+}
+descend_ovs() {
+  case $seen in *" $1 "*) return 0 ;; esac
+  seen="$seen $1 "
+  parent=$(ovs br-to-parent "$1") && descend_ovs "$parent"
+  ports=$(ovs list-ifaces "$1") || return
+  for port in $ports; do
+    if [ -e "$net/$port" ]; then
+      descend "$port" port
+    elif peer=$(ovs get interface "$port" options:peer); then
+      peer=${peer#\"}
+      descend_ovs "$(ovs iface-to-br "${peer%\"}")"
+    fi
   done
-}}
-for name in {names}; do
+  return 0
+}
+last='' slowest=''
+for name; do
   address=$(getent ahosts "$name")
-  route=$(ip -o route get "${{address%% *}}" 2>/dev/null)
-  link=${{route#* dev }} fastest=''
-  [ "$link" = "$route" ] || find_fastest "${{link%% *}}"
-  printf '%s %s\n' "$name" "$fastest"
+  route=$(ip -o route get "${address%% *}" 2>/dev/null)
+  link=${route#* dev }
+  [ "$link" != "$route" ] || link=''
+  link=${link%% *}
+  [ "$link" = "$last" ] || { slowest='' seen='' last=$link; [ -z "$link" ] || descend "$link" top; }
+  printf '%s %s\n' "$name" "${slowest#0}"
 done
+"""
+"""Prints each name with the Mbit/s of the slowest card that its packets may leave by.
+
+Only a card's own speed is true. A bridge reports its fastest port, a tap or veth makes up
+10 Gbit/s, and a bond or team adds up its members, of which a connection uses one. So `descend`
+follows the links with a carrier down to those with a `device`. If one of these has no speed, the
+result is not known.
+
+A bridge's `port` with nothing below it is a guest's, or a tunnel. In Open vSwitch, patch ports and
+the parent of a fake bridge lead on. If its database cannot be read, all its cards count. A node
+that is a container sees no card, and is taken at the word of its veth.
 """
 
 
 def link_bytes_per_s(text: str) -> dict[str, int]:
-    """Parse the output of the probe, by name of the target. Links without a speed (−1) are left
-    out.
-
-    A bridge has the speed of the fastest link below it, not counting guests' interfaces, because
-    older kernels report no speed for bridges.
-    """
+    """Parse the output of the probe, by name of the target. Links without a speed are left out."""
     found: dict[str, int] = {}
     for line in text.splitlines():
         name, _, said = line.partition(" ")
@@ -178,10 +228,10 @@ _BANDWIDTH = re.compile(r"--bandwidth[ =](\d{1,9})(?!\S)")
 
 
 def _limit_bytes_per_s(resource: Resource) -> int:
-    """The lower of the agent's `migration_speed` and virsh's `--bandwidth`; 0 if neither is set."""
+    """virsh's `--bandwidth`, which replaces the agent's `migration_speed`; 0 if neither is set."""
     option = _BANDWIDTH.search(resource.parameters.get("migrate_options", ""))
-    said = (resource.parameters.get("migration_speed"), option[1] if option is not None else None)
-    return min(filter(None, map(number, said)), default=0) * MiB
+    bandwidth = int(option[1]) if option else 0
+    return (bandwidth or number(resource.parameters.get("migration_speed")) or 0) * MiB
 
 
 def _judge_migrate_from(vm: VM, resource: Resource) -> Iterator[Finding]:
