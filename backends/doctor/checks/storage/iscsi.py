@@ -50,6 +50,8 @@ RECORDS = Probe(
 NO_OBJECTS = 21
 """iscsiadm's exit status if there are no sessions or no records (ISCSI_ERR_NO_OBJS_FOUND)."""
 _AGENT = "ocf:heartbeat:iscsi"
+_STARTUP = ("node.startup", "node.conn[0].startup")
+_AT_BOOT = ("automatic", "onboot")
 
 
 class Session(Struct, frozen=True):
@@ -91,7 +93,11 @@ def parse_states(output: ProbeResult) -> list[tuple[str, str]]:
 
 
 def parse_records(output: ProbeResult) -> dict[str, str]:
-    """Parse `iscsiadm -m node -o show`: `node.startup` of each target. Raises `BadAnswer`."""
+    """Parse `iscsiadm -m node -o show`: `node.startup` of each target. Raises `BadAnswer`.
+
+    A target has a record for each portal, also for those that the node cannot reach. One that logs
+    in at boot is enough, and iscsiadm takes the setting of its connection for that too.
+    """
     if output.exit_status == NO_OBJECTS:
         return {}
     if not output.ok:
@@ -102,7 +108,7 @@ def parse_records(output: ProbeResult) -> dict[str, str]:
         name, equals, value = line.partition(" = ")
         if name == "node.name":
             target = value.strip()
-        elif name == "node.startup" and equals and target:
+        elif name in _STARTUP and equals and target and found.get(target) not in _AT_BOOT:
             found[target] = value.strip()
     return found
 
@@ -229,7 +235,7 @@ def _not_automatic(
         yield Finding(Topic.STORAGE, "iscsi", State.UNKNOWN, error.what, node=node, impact=HARMLESS)
         return
     for target in dict.fromkeys(each.target for each in known):
-        if startup.get(target) in ("automatic", "onboot"):
+        if startup.get(target) in _AT_BOOT:
             continue
         words = ("-o", "update", "-n", "node.startup", "-v", "automatic")
         yield Finding(

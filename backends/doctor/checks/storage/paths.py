@@ -24,6 +24,7 @@ from backends.doctor.context import CheckContext
 from backends.doctor.probes import decode
 from backends.model.errors import BadAnswer
 from backends.model.findings import Probe
+from backends.model.replace import replace
 
 SCRIPT = r"""
 cat /proc/sys/kernel/random/boot_id
@@ -52,7 +53,12 @@ NUL. Files of one directory and one device share the answers about their mount a
 Of several mounts on a directory, the last hides the others."""
 
 _ABSENT = ("", "No such file or directory", "Not a directory")
-_OFFLINE = ("offline", "transport-offline", "blocked", "dead")
+_PATHLESS = "without a path"
+_OFFLINE = ("offline", "transport-offline", "blocked", "dead", "connecting", _PATHLESS)
+"""States of a disk. An NVMe controller is `connecting` while it has lost its fabric."""
+_PLACEHOLDER = re.compile(r"(0x5?|eui\.|uuid\.)[0-]*1?")
+"""What some disks and enclosures report in place of a world wide name."""
+_OF_ONE_HOST = ("sata", "ata", "usb")
 
 
 class Mount(msgspec.Struct, frozen=True):
@@ -243,8 +249,21 @@ def parse_devices(text: str) -> tuple[Device, ...]:
 def _flat(blocks: Iterable[_Block]) -> Iterator[Device]:
     for block in blocks:
         yield Device(block.name, block.type or "", block.wwn, block.tran, block.state)
-        if drbd_minor(block.name) is None:
+        if block.type == "mpath":
+            yield from _list_paths(block)
+        elif drbd_minor(block.name) is None:
             yield from _flat(block.children)
+
+
+def _list_paths(multipath: _Block) -> Iterator[Device]:
+    """Yield the paths of a multipath device, which all lead to one LUN.
+
+    A path that is down may have lost its name in udev, and Fibre Channel removes it after a while.
+    """
+    if not multipath.children:
+        yield Device(multipath.name, "disk", state=_PATHLESS)
+    wwn = next((path.wwn for path in multipath.children if path.wwn), None)
+    yield from _flat(replace(path, wwn=path.wwn or wwn) for path in multipath.children)
 
 
 def parse(text: str) -> dict[str, PathInfo]:
@@ -295,11 +314,12 @@ def sharing(places: Mapping[str, PathInfo], same_groups: frozenset[str]) -> tupl
 
 
 def _are_distinct(places: Sequence[PathInfo]) -> bool:
-    """Return whether a pool leads the nodes to different volumes or files on shared storage."""
-    if len({place.path for place in places}) < 2:
-        return False
+    """Return whether a pool, or a name like `/dev/dm-3`, leads the nodes to different volumes or
+    files on shared storage."""
     if all(place.is_block and place.logical_volumes for place in places):
         return len({place.logical_volumes[0] for place in places}) > 1
+    if len({place.path for place in places}) < 2:
+        return False
     names, numbers = set(), set()
     for place in places:
         if place.mount is None or place.mount.fstype not in SHARED or place.identity is None:
@@ -318,13 +338,24 @@ def _sharing_of_devices(
     if all(re.match(r"/dev/rbd\d", p.devices[0].name) if p.devices else False for p in all_places):
         return Sharing.SHARED, "Ceph RBD"
     groups = [set(place.volume_groups) for place in all_places]
-    if all(groups) and set.union(*groups) <= same_groups:
-        return Sharing.SHARED, f"in volume group {', '.join(sorted(set.union(*groups)))}"
     wwns = [place.wwns for place in all_places]
+    common = frozenset.intersection(*wwns)
+    if all(groups) and set.union(*groups) <= same_groups:
+        group = f"in volume group {', '.join(sorted(set.union(*groups)))}"
+        # Nodes installed from one image have groups with one UUID. But a node that exports its
+        # disk also knows that by another name than the others do.
+        is_exported = any(place.carried_by("iscsi") for place in all_places)
+        if all(wwns) and not common and not is_exported:
+            return Sharing.UNKNOWN, f"{group}, whose disks differ between the nodes"
+        return Sharing.SHARED, group
     if not all(wwns):
         return Sharing.UNKNOWN, "a disk without a world wide name"
-    if frozenset.intersection(*wwns):
-        return Sharing.SHARED, f"on the LUN {', '.join(sorted(frozenset.intersection(*wwns)))}"
+    if common:
+        named = ", ".join(sorted(common))
+        is_local = all(any(map(place.carried_by, _OF_ONE_HOST)) for place in all_places)
+        if is_local or all(map(_PLACEHOLDER.fullmatch, common)):
+            return Sharing.UNKNOWN, f"on a disk whose world wide name {named} may not be unique"
+        return Sharing.SHARED, f"on the LUN {named}"
     listed = "; ".join(f"{', '.join(sorted(p.wwns))} on {node}" for node, p in places.items())
     return Sharing.DIFFERENT, f"a different disk on each node ({listed})"
 

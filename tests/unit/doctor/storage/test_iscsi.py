@@ -147,3 +147,16 @@ def of_iscsi(on_bravo: Outputs, *others: Resource) -> list[Finding]:
     }
     made = context(outputs, disk("/dev/vg-vm/web", kind="block"), others=others)
     return [each for each in suite.judge(made) if each.check == "iscsi"]
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        ("node.startup = automatic", "node.startup = manual"),
+        ("node.startup = manual\nnode.conn[0].startup = automatic",),
+    ],
+    ids=["beside an unused portal", "set for the connection"],
+)
+def test_one_record_that_logs_in_at_boot_is_enough(settings: tuple[str, ...]) -> None:
+    text = "".join(f"node.name = iqn.2026-01.example:san\n{each}\n" for each in settings)
+    assert parse_records(ProbeResult(0, text)) == {"iqn.2026-01.example:san": "automatic"}
