@@ -1,5 +1,8 @@
 """Each node needs a guest's libvirt network, with a bridge and the guest's port group."""
 
+import os
+import subprocess
+
 import pytest
 
 from backends.doctor.checks.guest import devices, networks
@@ -59,3 +62,12 @@ def test_an_inactive_network_on_the_own_node_prevents_a_restart_but_no_migration
     (fault,) = faults(node(), node(active=""))
     assert fault.affects_start("web", "alpha", "alpha")
     assert not fault.affects("web", "alpha", "bravo")
+
+
+def test_a_link_is_found_by_its_alternative_name(tmp_path):
+    shown = "2: eno1np0: <UP> mtu 9000\n    link/ether 52:54:00:00:00:01\n    altname enp3s0f0"
+    (tmp_path / "ip").write_text(f"#!/bin/sh\necho '{shown}'\n")
+    (tmp_path / "ip").chmod(0o755)
+    environment = {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
+    links = subprocess.check_output(["sh", "-c", networks.LINKS.script], env=environment, text=True)
+    assert not faults(node(bridge="enp3s0f0", links=links))

@@ -22,7 +22,12 @@ from backends.model.impact import CANNOT_RUN, MIGRATION_RISKY, RUN_UNKNOWN, Effe
 from backends.model.loss import Loss, LossKind
 from backends.model.replace import replace
 
-LINKS = Probe.of("device links", "ls", "/sys/class/net", is_quick=True)
+LINKS = Probe(
+    "device links",
+    "ls /sys/class/net || exit\nip link 2>/dev/null | sed -n 's/^ *altname //p'",
+    is_quick=True,
+)
+"""The kernel also finds a link by its alternative names, which /sys does not list."""
 _CHECK = "devices"
 
 
