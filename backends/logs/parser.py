@@ -235,7 +235,8 @@ def _level_of_qemu(text: str) -> Level:
     wrong, and that it was told to end."""
     own = _BY_QEMU_ITSELF.match(text)
     if own is None:
-        has_failed = text.startswith("block I/O error") or text.endswith("reason=crashed")
+        is_of_disk = text.startswith(("block I/O error", "IO error device="))
+        has_failed = is_of_disk or text.endswith("reason=crashed")
         return Level.ERROR if has_failed else Level.NOTICE
     if own[1]:
         return Level.WARNING

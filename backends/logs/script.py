@@ -121,7 +121,7 @@ of_domain() {  # DOMAIN FROM TO CHANGED
       time = substr($0, 1, 10) " " substr($0, 12, 8)
       stamp = $1 ~ /Z/ ? $1 : $1 " " $2
       flush()
-      if (level >= 5 || $1 ~ /Z/ || /crashed|qemu|kvm/) put($0)
+      if (level >= 5 || $1 ~ /Z/ || /crashed|IO error|qemu|kvm/) put($0)
       next
     }
     /^([^ =]*(qemu|kvm|KVM)[^ =]*|libvirt): / { undated[++held] = $0 }

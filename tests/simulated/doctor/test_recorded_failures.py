@@ -56,3 +56,14 @@ async def test_old_failures_and_aborts_are_left_out():
     assert (await judge("start", age_s=8 * 86400)).findings  # It still bans the VM.
     assert not (await judge("migrate_to", "operation aborted: canceled by client")).findings
     assert not (await judge("migrate_to", own_maintenance=HELD, state=VMState.BLOCKED)).findings
+
+
+@pytest.mark.parametrize(
+    "message",
+    [
+        "Operation abgebrochen: migration out: abgebrochen durch Client",
+        "operation aborted: migration out: cancelled by client",
+    ],
+)
+async def test_a_translated_abort_is_left_out(message):
+    assert not (await judge("migrate_to", message)).findings

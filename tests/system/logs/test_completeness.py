@@ -155,6 +155,13 @@ async def test_an_io_error_at_the_end_of_qemus_log_gets_the_time_of_the_file(nod
     assert [(each.text, each.at) for each in lines] == [(error, pytest.approx(changed, abs=2))]
 
 
+async def test_an_io_error_that_libvirt_logs_for_a_guest_is_an_error(node):
+    error = "IO error device='virtio-disk0' node-name='libvirt-1-format' reason='enospc'"
+    node.write("var/log/libvirt/qemu/web1.log", f"{DAY} 10:00:00.000+0000: {error}\n")
+    lines, _ = await node.read(f"{DAY} 09:00", level=Level.ERROR)
+    assert texts(lines) == [error]
+
+
 async def test_a_long_line_is_shortened_and_zeros_of_a_power_cut_hide_none(node):
     long, after = line("Jun 01 10:00:00", "x " * 10**5), line("Jun 01 10:05:00", "booted")
     node.write(PACEMAKER, long + "\0" * 20_000 + after)
