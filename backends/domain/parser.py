@@ -138,12 +138,15 @@ def _read_huge_pages(root: etree._Element, memory_bytes: int | None) -> Iterator
     }
     sizes[None if sizes else 0] = (memory_bytes or 0) - sum(sizes.values())
     pages = select(root, "memoryBacking/hugepages/page")
+    # To libvirt, the host's ordinary page size means no huge pages (`qemuBuildMemoryGetPagesize`).
+    ordinary_kib = 64 if select(root, "os/type[starts-with(@arch, 'ppc64')]") else 4
     for cell, size in sizes.items():
         own = [page for page in pages if cell in number_set(page.get("nodeset", ""))]
         own += (page for page in pages if page.get("nodeset") is None)
         if size > 0 and (own or not pages):
             page_bytes = size_bytes(own[0].get("size"), own[0].get("unit")) if own else None
-            yield HugePages(size, (page_bytes or 0) // 1024, _read_strict_cells(root, cell))
+            if (page_kib := (page_bytes or 0) // 1024) != ordinary_kib:
+                yield HugePages(size, page_kib, _read_strict_cells(root, cell))
 
 
 def _read_strict_cells(root: etree._Element, cell: int | None) -> frozenset[int]:

@@ -1,7 +1,12 @@
-"""The huge pages that guests need and that nodes have free. They cannot be overcommitted."""
+"""The huge pages that guests need and that nodes have free. Guests cannot share them.
+
+Source: "HugeTLB Pages" in the admin guide of Linux.
+"""
 
 from __future__ import annotations
 
+import re
+from collections import defaultdict
 from collections.abc import Iterable, Mapping
 
 from msgspec import Struct, field
@@ -9,6 +14,8 @@ from msgspec import Struct, field
 from backends.model.text import all_of
 
 _GiB = 1 << 30
+POOL_FILES = "/sys/kernel/mm/hugepages/hugepages-*kB/*_hugepages"
+_COUNTER = re.compile(r"/mm/hugepages/hugepages-(\d{1,12})kB/(\w+)_hugepages:(\d{1,20})")
 
 
 class HugePages(Struct, frozen=True):
@@ -28,6 +35,14 @@ class FreePages(Struct, frozen=True):
     default_kib: int | None = None
     bytes_by_cell: Mapping[tuple[int, int], int] = field(default_factory=dict)
     """By size and NUMA node. Empty if that is not known."""
+    surplus_bytes_by_size: Mapping[int, int] = field(default_factory=dict)
+    """What the kernel would add to a pool on demand, from the ordinary memory of any NUMA node."""
+
+    @property
+    def total_bytes(self) -> int:
+        """Return the bytes of all sizes. Their surplus pages come from the same memory."""
+        surplus_bytes = max(self.surplus_bytes_by_size.values(), default=0)
+        return sum(self.bytes_by_size.values()) + surplus_bytes
 
     def describe_shortage(
         self, node: str, needs: Iterable[HugePages], taken: Iterable[HugePages] = ()
@@ -60,9 +75,23 @@ class FreePages(Struct, frozen=True):
         )
 
     def _count_free(self, size: int, cells: frozenset[int]) -> int:
+        surplus_bytes = self.surplus_bytes_by_size.get(size, 0)
         if not cells:
-            return self.bytes_by_size.get(size, 0)
-        return sum(self.bytes_by_cell.get((size, cell), 0) for cell in cells)
+            return surplus_bytes + self.bytes_by_size.get(size, 0)
+        return surplus_bytes + sum(self.bytes_by_cell.get((size, cell), 0) for cell in cells)
+
+
+def parse_pools(text: str, available_bytes: int) -> FreePages:
+    """Parse the output of `grep -H` for `POOL_FILES`. `available_bytes`: of ordinary memory."""
+    pools = defaultdict[int, defaultdict[str, int]](lambda: defaultdict(int))
+    for size, counter, count in _COUNTER.findall(text):
+        pools[int(size)][counter] = int(count) * int(size) * 1024
+    free, surplus = {}, {}
+    for size, pool in pools.items():
+        # The kernel counts a page as free until the process that has reserved it writes to it.
+        free[size] = max(0, pool["free"] - pool["resv"])
+        surplus[size] = min(max(0, pool["nr_overcommit"] - pool["surplus"]), available_bytes)
+    return FreePages(free, surplus_bytes_by_size=surplus)
 
 
 class PageBudget(Struct, frozen=True):

@@ -12,14 +12,13 @@ import re
 from msgspec import Struct
 
 from backends.clusters.hypervisor.stats import KiB, Sample
+from backends.model.huge_pages import POOL_FILES, parse_pools
 from backends.model.replace import replace
 
 SCRIPT = (
-    'grep -EHs "^(MemFree|MemAvailable|Buffers|Cached):|^[0-9]" /proc/meminfo'
-    " /sys/kernel/mm/hugepages/*/free_hugepages /sys/kernel/mm/hugepages/*/nr_hugepages; true"
+    f'grep -EHs "^(MemFree|MemAvailable|Buffers|Cached):|^[0-9]" /proc/meminfo {POOL_FILES}; true'
 )
 _LINE = re.compile(r"(\w+): +(\d{1,15}) kB$", re.MULTILINE)
-_HUGE = re.compile(r"/hugepages-(\d{1,12})kB/free_hugepages:(\d{1,15})$", re.MULTILINE)
 _HAS_HUGE = re.compile(r"_hugepages:[1-9]")
 NOTICED_BYTES = 128 << 20
 """A smaller change of the cache is not worth a command."""
@@ -35,15 +34,15 @@ class NodeMemory(Struct, frozen=True):
 
 
 def parse(text: str) -> NodeMemory | None:
-    """Parse the output of `COMMAND`. `None` without `MemAvailable`, which Linux has since 3.14."""
+    """Parse the output of `SCRIPT`. `None` without `MemAvailable`, which Linux has since 3.14."""
     told = {name: int(kib) for name, kib in _LINE.findall(text)}
     if not {"MemFree", "MemAvailable"} <= told.keys():
         return None
     free_and_cached = told["MemFree"] + told.get("Buffers", 0) + told.get("Cached", 0)
-    huge = sum(int(size) * int(count) for size, count in _HUGE.findall(text))
+    huge_bytes = parse_pools(text, told["MemAvailable"] * KiB).total_bytes
     held_bytes = (free_and_cached - told["MemAvailable"]) * KiB
     cached_bytes = told.get("Cached", 0) * KiB
-    return NodeMemory(held_bytes, huge * KiB, cached_bytes, bool(_HAS_HUGE.search(text)))
+    return NodeMemory(held_bytes, huge_bytes, cached_bytes, bool(_HAS_HUGE.search(text)))
 
 
 def is_outdated(memory: NodeMemory | None, sample: Sample) -> bool:

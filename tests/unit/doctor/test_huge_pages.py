@@ -6,6 +6,7 @@ from backends.audit.failover import with_findings
 from backends.audit.text import audit_change
 from backends.doctor.checks.guest import memory
 from backends.doctor.examine import judge
+from backends.domain.parser import parse_domain
 from backends.model.audit import Audit, Fate, Loss, LossReport, VMFate
 from backends.model.findings import Report, State
 from backends.model.huge_pages import FreePages, HugePages, PageBudget
@@ -65,6 +66,45 @@ def cluster(tuning, free, names=("db1",)):
 def test_bound_memory_needs_pages_on_its_numa_node(tuning, free, state):
     finding = only(memory.judge, cluster(tuning, free), "room")
     assert (finding.state, finding.hinders) == (state, state is State.WRONG)
+
+
+@pytest.mark.parametrize("tuning", ["", BOUND])
+@pytest.mark.parametrize(
+    ("counters", "available_gib", "state"),
+    [
+        ({"free": 4096}, 1, State.OK),
+        ({"free": 4096, "resv": 512}, 1, State.WRONG),
+        ({"free": 0, "nr_overcommit": 8192, "surplus": 4096}, 64, State.OK),
+        ({"free": 0, "nr_overcommit": 8192, "surplus": 4097}, 64, State.WRONG),
+        ({"free": 0, "nr_overcommit": 8192}, 7, State.WRONG),
+    ],
+)
+def test_reserved_pages_are_taken_and_surplus_pages_are_room(
+    tuning, counters, available_gib, state
+):
+    pool = "hugepages/hugepages-2048kB"
+    lines = (f"/sys/kernel/mm/{pool}/{name}_hugepages:{n}\n" for name, n in counters.items())
+    answers = {
+        "domains": f"<domain><name>web1</name><memory unit='GiB'>8</memory>{tuning}"
+        "<memoryBacking><hugepages/></memoryBacking></domain>",
+        "memory": f"MemAvailable: {available_gib << 20} kB\nHugepagesize: 2048 kB\n"
+        + "".join(lines),
+        memory.CELLS.name: f"node0/{pool}/free_hugepages:{counters['free']}",
+    }
+    assert only(memory.judge, make({"*": answers}), "room").state is state
+
+
+@pytest.mark.parametrize(
+    ("arch", "size_kib", "is_huge"),
+    [("x86_64", 4, False), ("ppc64le", 64, False), ("aarch64", 64, True)],
+)
+def test_a_cell_on_pages_of_the_ordinary_size_needs_no_huge_pages(arch, size_kib, is_huge):
+    pages = f"<page size='2048'/><page size='{size_kib}' nodeset='1'/>"
+    guest = parse_domain(
+        f"<domain><memory unit='GiB'>8</memory><os><type arch='{arch}'/></os>{SPLIT}"
+        f"<memoryBacking><hugepages>{pages}</hugepages></memoryBacking></domain>"
+    )
+    assert [each.size_kib for each in guest.huge_pages] == [2048] + [size_kib] * is_huge
 
 
 def test_an_evacuation_promises_pages_only_once():

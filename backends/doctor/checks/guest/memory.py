@@ -16,16 +16,12 @@ from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import domain, domains, memory_bytes, unanswered
 from backends.model.cluster import VM, Cluster
 from backends.model.findings import Finding, Fix, MigrationPath, Probe, State, Topic
-from backends.model.huge_pages import FreePages, PageBudget
+from backends.model.huge_pages import POOL_FILES, FreePages, PageBudget, parse_pools
 from backends.model.impact import CANNOT_RUN, RUN_UNKNOWN, UNPROTECTED, Effect, Impact, Start
 from backends.model.replace import replace
 from backends.pacemaker.xml import number
 
-MEMORY = Probe(
-    "memory",
-    "cat /proc/meminfo\ngrep -Hs . /sys/kernel/mm/hugepages/hugepages-*kB/free_hugepages; true",
-    is_quick=True,
-)
+MEMORY = Probe("memory", f"cat /proc/meminfo\ngrep -Hs . {POOL_FILES}; true", is_quick=True)
 CELLS = Probe(
     "huge pages by NUMA node",
     "grep -Hs . /sys/devices/system/node/node*/hugepages/hugepages-*kB/free_hugepages; true",
@@ -33,7 +29,6 @@ CELLS = Probe(
 )
 GiB = 1 << 30
 _MAKE_ROOM = Fix(("move another VM away from there first",))
-_HUGE = re.compile(r"/sys/kernel/mm/hugepages/hugepages-(\d{1,12})kB/free_hugepages:(\d{1,15})")
 _OF_CELL = re.compile(r"node(\d{1,4})/hugepages/hugepages-(\d{1,12})kB/free_hugepages:(\d{1,15})")
 
 
@@ -64,8 +59,9 @@ def parse_free_memory(text: str) -> FreeMemory | None:
             told.setdefault(name, kib)
     if "MemAvailable" not in told:
         return None
-    huge = {int(size): int(size) * int(count) * 1024 for size, count in _HUGE.findall(text)}
-    return FreeMemory(told["MemAvailable"] * 1024, FreePages(huge, told.get("Hugepagesize")))
+    available_bytes = told["MemAvailable"] * 1024
+    pages = replace(parse_pools(text, available_bytes), default_kib=told.get("Hugepagesize"))
+    return FreeMemory(available_bytes, pages)
 
 
 @cached_per_context

@@ -35,6 +35,21 @@ def test_the_shared_memory_of_guests_is_not_free() -> None:
     assert known.free_huge_pages_bytes == 4 * GiB
 
 
+@pytest.mark.parametrize(
+    ("counters", "free_gib"),
+    [
+        ({"resv": 512}, 3),
+        ({"nr_overcommit": 2048, "surplus": 1024}, 6),
+        ({"nr_overcommit": 2**64 - 1}, 20),
+    ],
+    ids=["reserved", "on demand", "no more than is available"],
+)
+def test_free_huge_pages_are_those_that_a_guest_would_get(counters, free_gib):
+    pool = "/sys/kernel/mm/hugepages/hugepages-2048kB"
+    lines = (f"{pool}/{name}_hugepages:{count}\n" for name, count in counters.items())
+    assert meminfo.parse(MEMINFO + "".join(lines)).free_huge_pages_bytes == free_gib * GiB
+
+
 def test_what_is_available_is_not_guessed() -> None:
     assert meminfo.parse("MemTotal: 5 kB\nMemFree: 3 kB\n") is None
     assert meminfo.corrected(told_by_libvirt(), None).memory_used_bytes is None
