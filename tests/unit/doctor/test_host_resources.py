@@ -110,6 +110,7 @@ def test_no_answer_is_unknown() -> None:
     [
         (PCI, "9.0.0", "7.2.0", State.WRONG),
         (VF.format(""), "6.0.0", "4.2.0", State.WRONG),
+        (PCI, "9.5.0", "8.0.0", State.UNKNOWN),
         (PCI, "10.5.0", "9.0.0", State.UNKNOWN),
         (USB, "9.0.0", "7.2.0", State.UNKNOWN),
         (LUN, "7.0.0", "5.2.0", State.WRONG),

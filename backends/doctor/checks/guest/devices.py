@@ -42,8 +42,9 @@ _ASKS_QEMU = (8, 5)
 """Since this release, libvirt lets QEMU decide, if QEMU can report what blocks a migration."""
 _SAYS_WHY = (6, 0)
 """The first QEMU that reports what blocks a migration."""
-_MIGRATES_VFIO = (8, 1)
-"""The first QEMU that migrates PCI and mediated devices, if their driver supports it."""
+_MIGRATES_VFIO = (8, 0)
+"""The first QEMU that may migrate PCI and mediated devices, if their driver supports it. Upstream
+does since 8.1, and the 8.0 of RHEL 9.3 has those patches."""
 _VFIO = frozenset({"pci", "mdev"})
 
 
