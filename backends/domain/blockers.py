@@ -1,8 +1,9 @@
 """Finds the parts of a guest that block its migration: CPU, TPM, disks, directories, encryption.
 
-Sources: `kvm_arch_init_vcpu` (invtsc) and the blockers of sev.c, 9p.c, ivshmem.c,
-virtio-gpu-base.c, dev-audio.c and the block drivers of QEMU 7 to 10; `qemuMigrationSrcIsAllowed` of
-libvirt 9 to 11; "TPM device" and "CPU model" of the domain XML.
+Sources: `kvm_arch_init_vcpu` (invtsc), `hyperv_init_vcpu`, `hyperv_reenlightenment_post_load` and
+the blockers of sev.c, 9p.c, ivshmem.c, virtio-gpu-base.c, dev-audio.c and the block drivers of QEMU
+7 to 10; `qemuMigrationSrcIsAllowed` of libvirt 9 to 11; "TPM device" and "CPU model" of the domain
+XML.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from collections.abc import Iterable, Iterator
 from lxml import etree
 
 from backends.domain.model import Disk, MigrationBlocker
-from backends.domain.values import select
+from backends.domain.values import select, texts
 
 _FORMATS = frozenset({"parallels", "qcow", "vdi", "vhdx", "vmdk", "vpc"})
 """Disk formats whose drivers in QEMU (`block/*.c`) add a migration blocker."""
@@ -25,14 +26,23 @@ _NEW_TPM = (
     "<backend type='emulator' version='2.0' persistent_state='yes'/> gives it an empty TPM: disks "
     "that the old one unlocks then need their recovery keys"
 )
-_ASKED_FOR = frozenset({"require", "force"})
+_ASKED_FOR = "cpu/feature[not(@policy) or @policy='require' or @policy='force']/@name"
+_HIDDEN = "cpu/feature[@policy='disable' or @policy='forbid']/@name"
+_NESTING = frozenset({"vmx", "svm"})
+_ADD_FREQUENCY = "add <timer name='tsc' frequency='HZ' mode='native'/> to <clock>"
 _NO_VIRTIOFS = 9
 """Up to this major release, libvirt refuses to migrate a guest with virtiofs. Later releases leave
 that to virtiofsd."""
 
 
 def find_blockers(xml: etree._Element, drives: Iterable[Disk]) -> tuple[MigrationBlocker, ...]:
-    return (*_by_cpu(xml), *_by_encryption(xml), *_by_disks(drives), *_by_devices(xml))
+    return (
+        *_by_cpu(xml),
+        *_by_hyperv(xml),
+        *_by_encryption(xml),
+        *_by_disks(drives),
+        *_by_devices(xml),
+    )
 
 
 def _by_cpu(xml: etree._Element) -> Iterator[MigrationBlocker]:
@@ -41,36 +51,52 @@ def _by_cpu(xml: etree._Element) -> Iterator[MigrationBlocker]:
     A guest has one if its domain asks for `invtsc`. With `migratable='off'`, it has one wherever
     the host supports it.
     """
-    cpu = xml.find("cpu")
-    if cpu is None or _has_frequency(xml):
+    if _has_frequency(xml):
         return
-    clock = "add <timer name='tsc' frequency='HZ' mode='native'/> to <clock>"
-    asked = {
-        feature.get("name")
-        for feature in cpu.iterfind("feature")
-        if feature.get("policy", "require") in _ASKED_FOR
-    }
-    if "invtsc" in asked:
+    if "invtsc" in texts(xml, _ASKED_FOR):
         yield MigrationBlocker(
             "cpu",
             "its CPU has invtsc, but its clock has no TSC frequency",
             "QEMU refuses to migrate it: its clock could run differently on another host",
-            f"{clock}, or remove invtsc",
+            f"{_ADD_FREQUENCY}, or remove invtsc",
         )
-    elif cpu.get("migratable") == "off":
+    elif select(xml, "cpu[@migratable='off']") and "invtsc" not in texts(xml, _HIDDEN):
         yield MigrationBlocker(
             "cpu",
             "its CPU has migratable='off'",
             "it has features of its host that QEMU refuses to migrate (invtsc)",
-            f"set migratable='on', or {clock}",
+            f"set migratable='on', or {_ADD_FREQUENCY}",
         )
 
 
+def _by_hyperv(xml: etree._Element) -> Iterator[MigrationBlocker]:
+    if select(xml, "features/hyperv[@mode='passthrough']"):
+        yield MigrationBlocker(
+            "cpu",
+            "it has all Hyper-V features of its host (mode='passthrough')",
+            "QEMU refuses to migrate it",
+            "<hyperv mode='custom'>, with the features that it needs",
+        )
+    is_notified = select(xml, "features/hyperv/reenlightenment[@state='on']")
+    if is_notified and _may_run_hypervisor(xml) and not _has_frequency(xml):
+        yield MigrationBlocker(
+            "cpu",
+            "it has Hyper-V reenlightenment, but its clock has no TSC frequency",
+            "if the guest runs Hyper-V, as WSL 2 does, its migration fails at the very end",
+            f"{_ADD_FREQUENCY}, or remove <reenlightenment>",
+            sure=False,
+        )
+
+
+def _may_run_hypervisor(xml: etree._Element) -> bool:
+    """The live XML lists the features of a CPU model, but not those of a CPU passed through."""
+    if select(xml, "cpu[@mode='host-passthrough' or @mode='maximum']"):
+        return _NESTING.isdisjoint(texts(xml, _HIDDEN))
+    return not _NESTING.isdisjoint(texts(xml, _ASKED_FOR))
+
+
 def _has_frequency(xml: etree._Element) -> bool:
-    return any(
-        timer.get("name") == "tsc" and timer.get("frequency")
-        for timer in select(xml, "clock/timer")
-    )
+    return bool(texts(xml, "clock/timer[@name='tsc']/@frequency"))
 
 
 def _by_encryption(xml: etree._Element) -> Iterator[MigrationBlocker]:
@@ -95,12 +121,13 @@ def _by_disks(drives: Iterable[Disk]) -> Iterator[MigrationBlocker]:
                 "libvirt refuses to migrate it: what was written there would be lost",
                 "without <transient/> it can be moved, but needs an image of its own to write to",
             )
-        if (kind := disk.format) in _FORMATS:
+        if layer := next((each for each in (disk, *disk.backing) if each.format in _FORMATS), None):
+            what = "backing file" if layer.is_backing else "disk"
             yield _with_trait(
                 "disk format",
-                f"has a disk in {kind} format ({disk.target})",
+                f"has a {what} in {layer.format} format ({disk.target})",
                 "QEMU refuses to migrate it",
-                f"qemu-img convert -f {kind} -O qcow2 OLD NEW, while the VM is stopped; "
+                f"qemu-img convert -f {disk.format} -O qcow2 OLD NEW, while the VM is stopped; "
                 "then give the disk that source and the type qcow2",
             )
 
