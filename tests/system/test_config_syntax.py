@@ -95,3 +95,22 @@ def test_a_node_lacks_only_what_it_does_not_have():
         "network o'neil; a",
         "volume default-pool/none",
     ]
+
+
+@pytest.mark.parametrize(
+    ("answer", "is_lacking"),
+    [
+        ("error: invalid argument: the machine 'pc' is not supported by emulator '/bin/sh'", True),
+        ("error: Ungültiges Argument: Maschine »pc« wird von »/bin/sh« nicht unterstützt", True),
+        ("error: failed to connect to the hypervisor", False),
+        ("<path>/bin/sh</path><machine>pc</machine>", False),
+    ],
+)
+def test_a_missing_machine_type_is_seen_in_any_language(answer, is_lacking):
+    xml = XML.replace("<type>", "<type machine='pc'>")
+    xml = xml.replace("</devices>", "<emulator>/bin/sh</emulator></devices>")
+    (reading,) = stored.file_probes(["/vm/web1.xml"])
+    context = make({"alpha": {reading.name: f"\n#file /vm/web1.xml\n{xml}"}})
+    (probe,) = next_start.lack_probes(context, "alpha")
+    done = run(f'virsh() {{ echo "{answer}"; }}\n{probe.script}')
+    assert ("machine pc /bin/sh" in done.stdout.splitlines()) is is_lacking

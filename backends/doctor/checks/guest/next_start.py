@@ -41,7 +41,7 @@ lacks() {
     volume) ask vol-path --pool "${2%%/*}" --vol "${2#*/}" |
       says 'failed to get (pool|vol)|Storage (pool|volume) not found|is not active' && return ;;
     machine) ask domcapabilities --machine "${2%% *}" --emulatorbin "${2#* }" |
-      grep -q 'machine .* is not supported' && return ;;
+      grep '^error: ' | grep -wF -- "${2%% *}" | grep -qF -- "${2#* }" && return ;;
   esac
   return 1
 }
@@ -50,7 +50,8 @@ for need; do
 done
 """
 """Prints only what is seen to be missing, not what this login may not see. virsh's own
-lines are in English, but the daemon's are in the node's language."""
+lines are in English, but the daemon's are in the node's language. So an unsupported machine type is
+recognized by an error that names both the type and the emulator."""
 
 
 class _Need(Struct, frozen=True):
