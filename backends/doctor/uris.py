@@ -9,9 +9,12 @@ from __future__ import annotations
 import re
 from collections import Counter
 
+from backends.analysis.moves.ports import agent_builds_uri, find_port, is_tunnelled, read_uri
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.resources import Resource
+from backends.model.migration import ANY_PORT, FREE_PORT, NO_PORT
 from backends.pacemaker.agents import ALTEEVE_SERVER
+from backends.pacemaker.cib.records import PREFIX
 
 TLS, TCP, SSH = "tls", "tcp", "ssh"
 TRANSPORTS = frozenset({TLS, TCP, SSH, "libssh", "libssh2"})
@@ -22,8 +25,6 @@ QEMU = "qemu"
 LOCAL_QEMU = "qemu:///system"
 UNABLE = frozenset({"lxc", "test"})
 """libvirt's drivers that cannot migrate."""
-TUNNELS = frozenset({"--tunnelled"})
-"""Options of virsh that send the RAM through the connection between the two libvirts."""
 
 _USER = re.compile(r"[a-z][-a-z0-9]*")
 _HYPERVISOR = re.compile(r"(.*)://[^/:]*(:?[0-9]*)/(.*)")
@@ -178,24 +179,29 @@ def tls_destination(resource: Resource) -> str | None:
 
 
 def _tunnelled(resource: Resource) -> bool:
-    return bool(TUNNELS.intersection(resource.parameters.get("migrate_options", "").split()))
+    return is_tunnelled(resource.parameters)
 
 
 def picks_port(resource: Resource) -> bool:
     """Whether the agent picks the port, not libvirt: one of 64, from 49152 on."""
-    return bool(resource.parameters.get("migration_network_suffix")) and not migrate_uri(resource)
+    return agent_builds_uri(resource.parameters)
 
 
 def names_port(resource: Resource) -> bool:
     """Whether the parameters set one port for all migrations of a VM."""
-    if given := migrate_uri(resource):
-        return re.search(r":[0-9]+/?$", given) is not None
-    return picks_port(resource) and bool(resource.parameters.get("migrateport"))
+    return find_port(resource.parameters) not in (ANY_PORT, FREE_PORT, NO_PORT)
+
+
+def without_tuned_uri(resource: Resource) -> dict[str, str]:
+    """The VM's parameters, without a `migrateuri` that vmferry has set for one migration."""
+    parameters, written = dict(resource.parameters), resource.written_operations.get("migrate_to")
+    ids = written.parameter_ids.get("migrateuri") if written is not None else None
+    if ids is not None and ids[0].startswith(PREFIX):
+        parameters.pop("migrateuri", None)
+    return parameters
 
 
 def migrate_uri(resource: Resource) -> str | None:
     """The URI that the parameters set, if any. `%n` in it is the target, with its suffix if it has
     one."""
-    options = resource.parameters.get("migrate_options", "")
-    option = re.search(r"--migrateuri=(\S*)", options) if options else None
-    return resource.parameters.get("migrateuri") or (option[1] if option is not None else None)
+    return read_uri(resource.parameters)

@@ -21,6 +21,12 @@ TOLERANCE = 1.5
 """Most migrations are meant to end within this factor of their figure."""
 USUAL_ROUTE = "%n"
 """A route is the host to which the memory is sent, with this for the name of the target."""
+FREE_PORT = "free"
+"""In place of a port's number: the target's libvirt picks one that is free."""
+ANY_PORT = "any port"
+"""The agent draws the port by chance, or it is not known."""
+NO_PORT = "none"
+"""The memory is tunnelled."""
 
 
 class MigrationPolicy(Struct, frozen=True):
@@ -119,6 +125,8 @@ class Estimate(Struct, frozen=True):
     speed_limit_bytes_per_s: int | None = None
     timeout_s: float | None = None
     """The VM's own, of `migrate_to`."""
+    port: str = FREE_PORT
+    """Where the target waits for the memory, once the migration is tuned."""
 
 
 class MigrationResult(Struct, frozen=True):

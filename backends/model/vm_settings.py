@@ -9,6 +9,8 @@ from msgspec import Struct
 
 Options = tuple[tuple[str, str], ...]
 """The attributes of an XML element, in their order."""
+PORT_PARAMETERS = ("migrate_options", "migrateport", "migrateuri", "migration_network_suffix")
+_ROUTE = ("hypervisor", *PORT_PARAMETERS, "remoteuri")
 
 
 class BlockedOperation(Struct, frozen=True):
@@ -42,6 +44,8 @@ class VMSettings(Struct, frozen=True):
     override them."""
     route: Options = ()
     """Those of its parameters that decide which way its memory takes."""
+    has_unsure_route: bool = False
+    """Whether `route` lacks a parameter that depends on a rule."""
     forgets_failures: bool = False
     """Whether it has a `failure-timeout`, which also ends a block."""
     blocks_for_now: bool = False
@@ -53,6 +57,11 @@ class VMSettings(Struct, frozen=True):
     def options_of_virsh(self) -> str:
         """Also those that cannot be overridden."""
         return self.migrate_options or dict(self.route).get("migrate_options", "")
+
+
+def read_route(parameters: Mapping[str, str]) -> Options:
+    """Return `VMSettings.route` for the parameters that the agent gets for `migrate_to`."""
+    return tuple((name, parameters[name]) for name in _ROUTE if parameters.get(name))
 
 
 def checksum_of(parameters: Mapping[str, str]) -> int:

@@ -21,6 +21,7 @@ from backends.analysis.moves.basis import (
 )
 from backends.analysis.moves.batches import batches
 from backends.analysis.moves.lanes import fill_stages
+from backends.analysis.moves.ports import expect_port, fit_uri
 from backends.analysis.moves.worst_case import (
     ONE_STREAM,
     SHORTEST_TIMEOUT_S,
@@ -77,6 +78,7 @@ def estimate_migration(
         resident_bytes=sample.resident_bytes,
         speed_limit_bytes_per_s=speed_limit_bytes_per_s(vm),
         timeout_s=vm.migrate_to_timeout_s,
+        port=expect_port(vm, fit_uri(vm, [target])),
     )
     if not vm.memory_bytes:
         return replace(estimate, option=_find_unpredictable(vm, None))

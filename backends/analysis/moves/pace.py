@@ -17,6 +17,7 @@ from backends.analysis.moves.basis import MiB
 from backends.analysis.moves.batches import AT_ONCE
 from backends.analysis.moves.lanes import split_stages
 from backends.analysis.moves.link import Link
+from backends.analysis.moves.ports import may_collide
 from backends.analysis.moves.worst_case import slowest_bytes_per_s
 from backends.model.cluster import Cluster
 from backends.model.migration import Estimate
@@ -71,6 +72,8 @@ def choose_pace(
     """
     if limit == 1:
         return Pace()
+    if may_collide(each.port for each in forecasts):
+        return Pace()  # `alone` would not do, since a stage waits for only one lane before it.
     costs = _list_costs(forecasts, limit, link)
     alone = {vm for vm, cost in costs.items() if cost[1] <= min(cost.values())} | {*starved}
     sharing = [cost for vm, cost in costs.items() if vm not in alone]

@@ -334,10 +334,14 @@ def names(state: State, loopback: str | None = None) -> str:
     """What the node names resolve to. `loopback`: a name that resolves to 127.0.1.1, as some
     installers leave it."""
     lines: list[str] = []
-    for number, name in enumerate(state.hosts, 11):
-        address = "127.0.1.1" if name == loopback else f"10.0.0.{number}"
-        lines.append(f"#{name}\n{address:<15} STREAM {name}\n")
-        lines.append(f"{address:<15} DGRAM  \n{address:<15} RAW    \n")
+    parameters = (guest.sent_parameters for guest in state.guests.values())
+    suffixes = sorted({"", *(each.get("migration_network_suffix", "") for each in parameters)})
+    for network, suffix in enumerate(suffixes):
+        for number, node in enumerate(state.hosts, 11):
+            name = node + suffix
+            address = "127.0.1.1" if name == loopback else f"10.0.{network}.{number}"
+            lines.append(f"#{name}\n{address:<15} STREAM {name}\n")
+            lines.append(f"{address:<15} DGRAM  \n{address:<15} RAW    \n")
     return "".join(lines)
 
 

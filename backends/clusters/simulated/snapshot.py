@@ -46,7 +46,7 @@ from backends.model.record import ABANDONED_AFTER_S, Life, Record
 from backends.model.replace import replace
 from backends.model.resources import FailCount
 from backends.model.shutdown import SHUTDOWN, Shutdown, parse_shutdown
-from backends.model.vm_settings import Options, VMSettings, checksum_of
+from backends.model.vm_settings import Options, VMSettings, checksum_of, read_route
 from backends.pacemaker.cib.records import parse_records
 from backends.pacemaker.config.options import shutdown_limit_s
 from backends.pacemaker.xml import number
@@ -366,6 +366,7 @@ def _build_settings(state: State, guest: Guest) -> VMSettings:
         _identify_operation(guest, "migrate_from", has_migrate_from),
         guest.sent_parameters.get("migration_downtime"),
         options,
+        read_route(guest.sent_parameters),
         _has_temporary_on_fail(state, guest),
         unprobed_nodes,
         checksum_of(guest.parameters),
@@ -397,6 +398,7 @@ def _intern_settings(
     migrate_from: Options,
     downtime: str | None,
     options: str | None,
+    route: Options,
     blocks_for_now: bool,
     unprobed_nodes: tuple[str, ...],
     parameters_checksum: int,
@@ -407,6 +409,7 @@ def _intern_settings(
         migrate_from=migrate_from,
         migration_downtime_ms=number(downtime) or None,
         migrate_options=options,
+        route=route,
         blocks_for_now=blocks_for_now,
         unprobed_nodes=unprobed_nodes,
         parameters_checksum=parameters_checksum,

@@ -21,6 +21,7 @@ from backends.analysis.moves.estimate import (
     fit_options,
     fit_timeout_s,
 )
+from backends.analysis.moves.ports import expect_port, fit_uri, may_collide
 from backends.analysis.preconditions import unprotected
 from backends.backend import Backend
 from backends.journal.store import Journal
@@ -28,7 +29,7 @@ from backends.model.cluster import VM, Cluster
 from backends.model.commands import edit_marks, history_commands, op_commands, resource_commands
 from backends.model.consent import MigrationTerms
 from backends.model.errors import NotPermitted
-from backends.model.migration import Estimate
+from backends.model.migration import Estimate, MigrationPolicy
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.record import Record
 from backends.model.replace import replace
@@ -64,6 +65,8 @@ class Safeguard(Struct, frozen=True):
     dirty_rate_bytes_per_s: int | None = None
     obstacle: str | None = None
     """Why it cannot be protected."""
+    uri: str | None = None
+    """The `migrateuri` that leaves the choice of the port to libvirt."""
 
 
 class Safeguards(Struct, frozen=True):
@@ -83,6 +86,8 @@ class Safeguards(Struct, frozen=True):
     moved: frozenset[str] = frozenset()
     """The VMs that get a constraint. The others migrate as a side effect."""
     forecasts: tuple[Estimate, ...] = ()
+    share_port: bool = False
+    """Whether two of the migrations could get the same port if they ran at once."""
 
     @property
     def tied(self) -> frozenset[str]:
@@ -197,6 +202,15 @@ async def derive_safeguards(
         find_dependents(backend, names),
         find_companions(backend, names, moved),
     )
+    uris = _fit_uris(cluster, vms, terms.policy, denied)
+    ports = {vm.id: expect_port(vm, uris.get(vm.id)) for vm in vms}
+    share_port = cluster.migration_limit != 1 and may_collide(ports.values())
+    companions = await choose_turns(backend, companions, denied)
+    if share_port:
+        everyone = await find_companions(backend, names, moved, share_port=True)
+        everyone = await choose_turns(backend, everyone, denied)
+        if everyone[0].take_turns:
+            companions = everyone
     derived = []
     for vm in vms:
         forecast = forecast_of[vm.id]
@@ -212,7 +226,8 @@ async def derive_safeguards(
             obstacle=obstacle,
         )
         if terms.policy.tune and vm.id not in denied and vm.settings.migrate_to is not None:
-            safeguard = _add_tuning(safeguard, vm, forecast)
+            # The target may have changed since the forecast, so the URI has to fit every node.
+            safeguard = replace(_add_tuning(safeguard, vm, forecast), uri=uris[vm.id])
         derived.append(safeguard)
     holds = [
         resource_commands.set_maintenance(name) for each in dependents.values() for name in each
@@ -223,10 +238,30 @@ async def derive_safeguards(
         denied=tuple(denied),
         doubt=doubt,
         may_hold=await may_send(backend, holds),
-        companions=await choose_turns(backend, companions, denied),
+        companions=companions,
         moved=frozenset(moved),
-        forecasts=tuple(forecasts),
+        forecasts=tuple(replace(each, port=ports.get(each.vm, each.port)) for each in forecasts),
+        share_port=share_port,
     )
+
+
+async def may_share_port(backend: Backend, vms: Iterable[VM], policy: MigrationPolicy) -> bool:
+    """Return whether two migrations of these VMs could get the same port, in spite of the tuning
+    that this login may set."""
+    vms = [vm for vm in vms if vm.live_migration.possible]
+    if not may_collide(map(expect_port, vms)):
+        return False
+    denied, _ = await _ask_permissions(backend, vms)
+    uris = _fit_uris(backend.cluster, vms, policy, denied)
+    return may_collide(expect_port(vm, uris.get(vm.id)) for vm in vms)
+
+
+def _fit_uris(
+    cluster: Cluster, vms: Sequence[VM], policy: MigrationPolicy, denied: Collection[str]
+) -> dict[str, str | None]:
+    """Return what `fit_uri` gives for each VM that may be tuned."""
+    nodes = [node.name for node in cluster.nodes]
+    return {vm.id: fit_uri(vm, nodes) for vm in vms if policy.tune and vm.id not in denied}
 
 
 async def can_protect(backend: Backend, vms: Sequence[VM]) -> bool:
@@ -299,13 +334,14 @@ def _why_unprotectable(cluster: Cluster, vm: VM) -> str | None:
 
 
 def _add_tuning(safeguard: Safeguard, vm: VM, forecast: Estimate) -> Safeguard:
-    """Add the migration timeout, virsh options and downtime limit that fit the VM's forecast."""
+    """Add the timeout, virsh options, URI and downtime limit that fit the VM's forecast."""
     pauses_too_long = first_pause_ms(vm) > safeguard.max_pause_ms
     agent_sets_pause = vm.settings.migration_downtime_ms and vm.settings.migrate_options is not None
     return replace(
         safeguard,
         timeout_s=fit_timeout_s(vm, forecast),
         options=fit_options(vm, forecast),
+        uri=fit_uri(vm, [forecast.target]),
         limits_downtime=pauses_too_long and bool(agent_sets_pause),
     )
 
@@ -401,6 +437,8 @@ def _make_override(vm: VM, safeguard: Safeguard) -> Command | None:
     if safeguard.options and settings.migrate_options is not None:
         options = (settings.migrate_options, *safeguard.options)
         parameters["migrate_options"] = " ".join(options).strip()
+    if safeguard.uri is not None:
+        parameters["migrateuri"] = safeguard.uri
     if safeguard.limits_downtime:
         parameters["migration_downtime"] = str(safeguard.max_pause_ms)
     # What another operation has set, it would take back in the middle of this one.

@@ -26,7 +26,7 @@ from backends.pacemaker.cib.shared import read_shared
 
 
 class Companions(Struct, frozen=True):
-    """Migrating VMs whose places depend on each other."""
+    """Migrating VMs whose places depend on each other, or that could get the same port."""
 
     vms: tuple[str, ...]
     """The VMs, in the order in which they migrate."""
@@ -47,13 +47,19 @@ class Companions(Struct, frozen=True):
 
 
 async def find_companions(
-    backend: Backend, migrating: Sequence[str], moved: Collection[str] = ()
+    backend: Backend,
+    migrating: Sequence[str],
+    moved: Collection[str] = (),
+    *,
+    share_port: bool = False,
 ) -> tuple[Companions, ...]:
     """Group the migrating VMs whose placements depend on each other. `moved`: the VMs that get a
-    constraint; the other VMs migrate as a side effect."""
+    constraint; the other VMs migrate as a side effect. `share_port`: all form one group, because
+    two of them could get the same port."""
     if len(migrating) < 2:
         return ()
-    return await run_in_thread(_read_companions, await backend.configuration(), migrating, {*moved})
+    cib = await backend.configuration()
+    return await run_in_thread(_read_companions, cib, migrating, {*moved}, share_port)
 
 
 async def find_tied(backend: Backend, moved: Sequence[str]) -> set[str]:
@@ -62,7 +68,7 @@ async def find_tied(backend: Backend, moved: Sequence[str]) -> set[str]:
 
 
 def _read_companions(
-    cib: bytes, migrating: Sequence[str], moved: set[str]
+    cib: bytes, migrating: Sequence[str], moved: set[str], share_port: bool = False
 ) -> tuple[Companions, ...]:
     """Group the migrating VMs by the constraints in this CIB, and order each group."""
     shared, names = read_shared(cib), {*migrating}
@@ -106,7 +112,7 @@ def _read_companions(
                 parallel += (first, second)
         return Companions(vms, primaries & set(vms), tuple(dict.fromkeys(parallel)), tuple(losses))
 
-    ordered = ({vm, *others} for vm, others in earlier.items())
+    ordered = [names] if share_port else [{vm, *others} for vm, others in earlier.items()]
     return tuple(
         map(make_companions, _group_by_ties(sorted(migrating, key=rank), (*ties, *ordered)))
     )

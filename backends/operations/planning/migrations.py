@@ -25,7 +25,7 @@ from backends.operations.checks.safeguards import (
 from backends.operations.checks.turns import limit_to_stages
 from backends.operations.planning.commands import list_writes
 from backends.operations.planning.failure_warnings import warn_of_failures
-from backends.operations.planning.outlook import Outlook, describe_safeguards
+from backends.operations.planning.outlook import Outlook, describe_ports, describe_safeguards
 from backends.operations.planning.pacing import find_pacing, join_commands
 from backends.operations.planning.proposal import (
     AnyProposal,
@@ -49,7 +49,7 @@ async def add_safeguards(draft: Proposal[P], reading: Awaitable[object]) -> Prop
     safeguards = await derive_safeguards(backend, terms, forecasts, moved_by(work.commands))
 
     # Only a queue of moves sets a pace. Pacemaker makes other migrations as it sees fit.
-    queued = [each for each in forecasts if each.vm in safeguards.moved]
+    queued = [each for each in safeguards.forecasts if each.vm in safeguards.moved]
     pace = choose_pace(queued, find_limit(backend.cluster, draft.migrations.at_once))
     if len(queued) > (1 if pace.alone else pace.at_once):
         await reading  # It finds out which VMs are on DRBD.
@@ -76,7 +76,7 @@ async def add_safeguards(draft: Proposal[P], reading: Awaitable[object]) -> Prop
         work=replace(work, commands=commands),
         migrations=replace(draft.migrations, terms=terms, safeguards=safeguards, outlook=outlook),
     )
-    if why_alone := describe_alone(pace, queued):
+    if why_alone := describe_ports(safeguards) or describe_alone(pace, queued):
         draft = replace(draft, briefing=draft.briefing.plus(forecast=[why_alone]))
     return _add_outlook_to_briefing(draft).with_warnings(*storage, *failures)
 

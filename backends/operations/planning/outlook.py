@@ -92,6 +92,28 @@ def _list_warnings(
         )
     for each in safeguards.companions:
         yield from describe_risks(each)
+    if colliding := _list_colliding(safeguards):
+        yield (
+            f"{some_of(colliding)} may migrate at the same time as another VM, and fail if both "
+            "get the same port. To prevent that, set migration-limit to 1"
+        )
+
+
+def describe_ports(safeguards: Safeguards) -> str | None:
+    """Say that the VMs take turns because of their ports, if they do."""
+    if not safeguards.share_port or _list_colliding(safeguards):
+        return None
+    return "the VMs migrate one after the other, because two could get the same port"
+
+
+def _list_colliding(safeguards: Safeguards) -> list[str]:
+    """Return the VMs that could get the port of another, and that neither the queue nor an order
+    makes wait."""
+    if not safeguards.share_port:
+        return []
+    racing = {vm for each in safeguards.companions for vm in each.racing}
+    in_turn = safeguards.moved | safeguards.tied
+    return [each.vm for each in safeguards.vms if each.vm in racing or each.vm not in in_turn]
 
 
 def _describe_tuning(planned: Sequence[Safeguard]) -> Iterator[str]:

@@ -16,12 +16,15 @@ from backends.analysis.moves.histories import list_deletions
 from backends.analysis.moves.lanes import fill_stages, find_turns
 from backends.analysis.moves.pace import Pace
 from backends.backend import Backend
+from backends.journal.store import Journal
 from backends.model.cluster import Cluster
 from backends.model.commands import constraint_commands, edit_marks, history_commands
 from backends.model.effects import probed_by
 from backends.model.meaning import Verb
+from backends.model.migration import MigrationPolicy
 from backends.model.plan import Command
-from backends.operations.checks.safeguards import Safeguards, may_send
+from backends.operations.checks.measurements import measure_pace
+from backends.operations.checks.safeguards import Safeguards, may_send, may_share_port
 from backends.operations.states import require_vm
 
 MOST_IN_ONE_WRITE = 64
@@ -70,6 +73,19 @@ class Pacing(Struct, frozen=True):
         turns = find_turns(stages, self.sizes, pacemaker_paces=1 < at_once == self.migration_limit)
         turns = {vm: turns[vm] for vm in vms if vm in turns}
         return (vms, turns) if turns else ([], {})
+
+
+async def plan_pace(
+    backend: Backend,
+    journal: Journal,
+    targets: Mapping[str, str],
+    policy: MigrationPolicy,
+    limit: int | None = None,
+) -> Pace:
+    """Return the pace at which these moves begin. `limit`: the operator's own."""
+    pace = await measure_pace(backend, journal, targets, policy, limit)
+    vms = filter(None, map(backend.cluster.vm, targets))
+    return Pace() if await may_share_port(backend, vms, policy) else pace
 
 
 async def find_pacing(backend: Backend, safeguards: Safeguards, pace: Pace) -> Pacing:

@@ -53,7 +53,7 @@ _WORDS = {
 _EVACUATING = " evacuating "
 """Joins the author and the evacuated node. A key of its own would need a new format, which
 earlier releases could not revert."""
-_TUNED = frozenset({"migrate_options", "migration_downtime"})
+_TUNED = frozenset({"migrate_options", "migrateuri", "migration_downtime"})
 
 Pairs = Mapping[str, str]
 

@@ -6,7 +6,7 @@ from itertools import count
 
 from lxml import etree
 
-from backends.model.vm_settings import Options, VMSettings, checksum_of
+from backends.model.vm_settings import PORT_PARAMETERS, Options, VMSettings, checksum_of, read_route
 from backends.pacemaker.agents import Agents
 from backends.pacemaker.cib.records import PREFIX, list_ordinary_sets, records_of
 from backends.pacemaker.config.nvpairs import INFINITY, Values, score_of
@@ -15,7 +15,6 @@ from backends.pacemaker.dates import parse_interval
 from backends.pacemaker.xml import number
 
 MAINTENANCE = "maintenance"
-_ROUTE = ("migrate_options", "migrateuri", "migration_network_suffix", "remoteuri")
 _OF_MIGRATIONS = ("migrat", "remoteuri")
 _ATTRIBUTES = frozenset({"timeout", "on-fail", "enabled", "record-pending", "role", "start-delay"})
 """The attributes that `resources.rng` allows on an operation, in addition to its name and
@@ -50,7 +49,8 @@ def settings(primitive: Primitive, given: Values, parameters: Values) -> VMSetti
         migrate_from=own_operation(primitive, "migrate_from"),
         migration_downtime_ms=max(0, number(parameters.get("migration_downtime")) or 0) or None,
         migrate_options=parameters.get("migrate_options", "") if is_tunable else None,
-        route=tuple((name, parameters[name]) for name in _ROUTE if parameters.get(name)),
+        route=read_route(parameters),
+        has_unsure_route=_has_unsure_route(parameters),
         forgets_failures=bool(parse_interval(primitive.meta().get("failure-timeout"))),
         parameters_checksum=checksum_of(given),
         blocks_for_now=any(
@@ -59,6 +59,13 @@ def settings(primitive: Primitive, given: Values, parameters: Values) -> VMSetti
             for setting in record.settings
         ),
     )
+
+
+def _has_unsure_route(parameters: Values) -> bool:
+    """`remoteuri` counts only with a suffix, where it changes what `%n` stands for."""
+    if parameters.get("migration_network_suffix") and "remoteuri" in parameters.unsure:
+        return True
+    return any(name in parameters.unsure for name in PORT_PARAMETERS)
 
 
 def _yields(parameters: etree._Element) -> bool:

@@ -4,17 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from backends.analysis.moves.ports import find_port_to_reserve, may_collide
 from backends.analysis.quorum import without_quorum
 from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
+from backends.doctor.uris import without_tuned_uri
 from backends.model.cluster_shell import in_shell
 from backends.model.findings import Code, Finding, Fix, State, Topic
 from backends.model.impact import HARMLESS, UNPROTECTED, Impact, Now
+from backends.model.migration import ANY_PORT, FREE_PORT, NO_PORT
+from backends.model.text import some_of
 from backends.pacemaker.dates import parse_interval
 from backends.pacemaker.xml import truth
 
 _UNSET_POLICY = "crm_attribute --type crm_config --name no-quorum-policy --delete"
-_LIMIT = "crm_attribute --type crm_config --name migration-limit --update 2"
+_LIMIT = "crm_attribute --type crm_config --name migration-limit --update {}"
 
 
 def judge(context: CheckContext) -> Iterator[Finding]:
@@ -87,7 +91,27 @@ def _judge_shutdown_lock(context: CheckContext) -> Iterator[Finding]:
 
 
 def _judge_limit(context: CheckContext) -> Finding:
+    """The limit is for the migrations that Pacemaker starts by itself, which nobody tunes."""
     limit = context.cluster.migration_limit
+    ports = {}
+    for vm, resource in context.vms:
+        if resource.allow_migrate is not False:
+            port = find_port_to_reserve(without_tuned_uri(resource))
+            ports[vm.id] = ANY_PORT if vm.settings.has_unsure_route else port
+    if limit != 1 and may_collide(ports.values()):
+        named = some_of([vm for vm, port in ports.items() if port not in (FREE_PORT, NO_PORT)])
+        return Finding(
+            Topic.RESOURCE,
+            "migration-limit",
+            State.WARNING,
+            f"migration-limit is {limit or 'not set'}, and two migrations may get the same port",
+            f"libvirt picks a free port only if it is given none, and the parameters of {named} "
+            "may give it one. If Pacemaker runs two migrations at once, as after a standby, one "
+            "may fail and reboot its guest. A higher limit is safe if each VM has a migrateuri "
+            "without a port, or if each has a port of its own",
+            fixes=(Fix((_LIMIT.format(1),)),),
+            impact=UNPROTECTED,
+        )
     if limit is not None:
         return Finding(Topic.RESOURCE, "migration-limit", State.OK, f"migration-limit is {limit}")
     return Finding(
@@ -96,7 +120,7 @@ def _judge_limit(context: CheckContext) -> Finding:
         State.WARNING,
         "migration-limit is not set",
         "a standby moves all VMs of a node at once, and they have to share the bandwidth",
-        fixes=(Fix((_LIMIT,)),),
+        fixes=(Fix((_LIMIT.format(2),)),),
         impact=HARMLESS,
     )
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
+from backends.analysis.moves.ports import is_tunnelled
 from backends.doctor.check import Check
 from backends.doctor.checks.resource.fixes import delete_parameter, set_for_migrations
 from backends.doctor.context import CheckContext, cached_per_context
@@ -19,7 +20,6 @@ from backends.doctor.uris import (
     QEMU,
     SSH,
     SSH_TRANSPORTS,
-    TUNNELS,
     UNABLE,
     driver,
     driver_of,
@@ -120,7 +120,7 @@ def _judge_uris(resource: Resource) -> Iterator[Finding]:
     """Parameters that decide where libvirt connects and where the RAM goes."""
     given = resource.parameters
     uri = migrate_uri(resource)
-    if uri and driver_of(resource) == QEMU and not TUNNELS.intersection(_options(resource)):
+    if uri and driver_of(resource) == QEMU and not is_tunnelled(given):
         scheme = scheme_of(uri)
         if scheme not in _SCHEMES:
             seen = (
@@ -203,10 +203,6 @@ def _hypervisor(context: CheckContext, resource: Resource) -> Iterator[Finding]:
     elif kind != QEMU:
         why = "what QEMU needs for a migration is not checked"
         yield Finding(Topic.RESOURCE, "hypervisor", State.OK, f"hypervisor is {uri}", why)
-
-
-def _options(resource: Resource) -> list[str]:
-    return resource.parameters.get("migrate_options", "").split()
 
 
 def _no_csync2(context: CheckContext, node: str) -> Finding:

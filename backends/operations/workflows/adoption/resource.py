@@ -13,6 +13,7 @@ from msgspec import Struct, field
 from backends.doctor.checks.storage.fixes import colocate, order
 from backends.doctor.checks.storage.leases import MEMBER
 from backends.doctor.resources import CibResources, Resource, parse_configuration
+from backends.doctor.uris import without_tuned_uri
 from backends.model.cluster import Cluster
 from backends.model.commands import cib_commands, guest_commands
 from backends.model.errors import Refused, Unknown
@@ -124,7 +125,7 @@ def draft_resource(
     peers = [each for each in draft.peers if each.agent == bare.agent] or draft.peers
     parameters = {
         "config": draft.path,
-        **_find_usual_settings([r.parameters for r in peers], _PARAMETERS),
+        **_find_usual_settings([without_tuned_uri(r) for r in peers], _PARAMETERS),
     }
     if wishes.transport:
         parameters.pop("remoteuri", None)

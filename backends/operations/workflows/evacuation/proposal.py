@@ -10,7 +10,7 @@ from backends.aio.race import cancel
 from backends.analysis.health.leftovers import advise_on_record, describe_record
 from backends.analysis.health.text import step_text
 from backends.analysis.moves.batches import needs_own_batch
-from backends.analysis.moves.pace import find_limit
+from backends.analysis.moves.pace import Pace, find_limit
 from backends.analysis.moves.ties import list_joint_moves
 from backends.analysis.overview import describe_shortages
 from backends.journal.intents import EvacuationIntent
@@ -23,9 +23,11 @@ from backends.model.overview import NO_EDITS, Editable, Fate, Memory, Row
 from backends.model.record import Record
 from backends.model.replace import replace
 from backends.model.text import bytes_text, some_of
-from backends.operations.checks.measurements import measure_pace, sample_guests
+from backends.operations.checks.measurements import sample_guests
+from backends.operations.checks.safeguards import may_share_port
 from backends.operations.checks.turns import find_tied
 from backends.operations.planning.completion import advise, complete, expect_protection, with_report
+from backends.operations.planning.pacing import plan_pace
 from backends.operations.planning.proposal import (
     Briefing,
     Context,
@@ -104,8 +106,10 @@ async def propose_evacuation(
     plan = await _mark_vms_that_move_alone(context, plan, protect=protect)
     if way is EvacuationWay.VM_BY_VM:
         targets = {move.vm: move.node for move in plan.moves}
-        pace = await measure_pace(backend, context.journal, targets, context.policy, at_once)
+        pace = await plan_pace(backend, context.journal, targets, context.policy, at_once)
         plan = replace(plan, at_once=at_once, pace=pace)
+    elif await may_share_port(backend, list_vms_on(backend.cluster, node), context.policy):
+        plan = replace(plan, pace=Pace())
     return await _propose_with_fallback(context, plan, way, on_queue)
 
 
@@ -326,13 +330,13 @@ def _list_effects(
 def _describe_method(plan: EvacuationPlan, way: EvacuationWay) -> str:
     """Say how the VMs leave the node, such as `live moves, one after the other`."""
     if way is EvacuationWay.STANDBY:
-        return "Pacemaker moves all VMs at once"
+        return f"Pacemaker moves {'all VMs at once' if plan.pace.at_once > 1 else 'the VMs'}"
     if not plan.moves:
         is_any_live = any(each.fate(way) is Departure.LIVE for each in plan.vms)
         return "standby will move them" if is_any_live else "none can move live"
     can_share = sum(not each.alone for each in plan.vms if each.target)
     limit = find_limit(plan.cluster, plan.at_once)
-    if can_share > 1 and limit > 1:
+    if can_share > 1 and limit > 1 and plan.pace.at_once > 1:
         return f"live moves, up to {min(can_share, limit)} at once"
     joint = list_joint_moves(plan.cluster, {move.vm: move.node for move in plan.moves})
     if any(len(vms) > 2 for vms in joint):

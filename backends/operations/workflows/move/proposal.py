@@ -22,11 +22,11 @@ from backends.model.overview import Editable, Fate, PlanEdits, Row
 from backends.model.plan import Action, Command, Plan, Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.model.text import all_of, some_of
-from backends.operations.checks.measurements import measure_pace
 from backends.operations.checks.on_fail_block import protections
 from backends.operations.checks.side_effects import add_later_stops
 from backends.operations.checks.turns import find_tied
 from backends.operations.planning.completion import advise, complete, expect_protection
+from backends.operations.planning.pacing import plan_pace
 from backends.operations.planning.proposal import (
     Briefing,
     Context,
@@ -210,7 +210,7 @@ async def _draft_and_complete(blank: MoveProposal, verdicts: Sequence[Verdict]) 
     targets = {vm: verdict.node for verdict in verdicts for vm in verdict.vms}
     tied, pace = await asyncio.gather(
         find_tied(context.backend, [*targets]),
-        measure_pace(context.backend, context.journal, targets, context.policy),
+        plan_pace(context.backend, context.journal, targets, context.policy),
     )
     proposal = await complete(_draft(blank, verdicts, replace(pace, alone=pace.alone | tied)))
     cluster = context.backend.cluster

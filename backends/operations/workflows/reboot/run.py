@@ -414,7 +414,7 @@ class _Round:
         async with self._supervise([*moves, node_commands.standby(node, on=True)], found) as run:
             expected = await derive_safeguards(backend, run.terms, run.forecasts)
             evacuation = Evacuation(
-                run,
+                replace(run, forecasts=expected.forecasts),  # These have the ports after tuning.
                 plan,
                 WAY,
                 allow_reboot=True,
