@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import uuid
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element, SubElement
 
@@ -38,6 +38,8 @@ class VM:
     tls: bool = False
     shutdown_s: int = 0
     """How long the guest runs on after its power button was pressed."""
+    parameters: dict[str, str] = field(default_factory=dict, hash=False)
+    """Further parameters of its resource."""
 
     @property
     def transport(self) -> str:
@@ -193,6 +195,7 @@ def _virtual_domain(parent: Element, vm: VM) -> None:
         "autoset_utilization_cpu": "false",
         "autoset_utilization_hv_memory": "false",
         "autoset_utilization_host_memory": "false",
+        **vm.parameters,
     }
     if vm.migration_mib_per_s:
         parameters["migration_speed"] = str(vm.migration_mib_per_s)

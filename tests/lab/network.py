@@ -14,6 +14,8 @@ from lab.system import LabError, call, command_line, read_pid
 PREFIX = "10.77.0."
 OPERATOR = f"{PREFIX}1"
 NOBODY = "02:00:00:00:00:01"
+MIGRATION_SUFFIX = "-mig"
+"""With it, the name of a node resolves too, to the same address."""
 CLONE_NEWNET = 0x40000000
 
 

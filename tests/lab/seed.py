@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from lab import cache, cib, enterprise, files, meminfo, pacemaker, remote, site
-from lab.network import OPERATOR, address
+from lab.network import MIGRATION_SUFFIX, OPERATOR, address
 from lab.releases import Root
 from lab.stacks import STACKS, list_vms, twin
 from lab.system import write
@@ -114,6 +114,7 @@ def _identity(upper: Path, node: str, nodes: Sequence[str], is_site: bool) -> No
     host_uuid = uuid.uuid5(uuid.NAMESPACE_DNS, f"lab-{node}")
     hosts = ["127.0.0.1 localhost", f"{OPERATOR} operator"]
     hosts += [f"{address(name)} {name}" for name in nodes]
+    hosts += [f"{address(name)} {name}{MIGRATION_SUFFIX}" for name in nodes]
     if is_site:
         hosts += [f"{address(name)} {site.host_name(name)}" for name in nodes]
     write(upper / "etc/hosts", "\n".join(hosts) + "\n")
