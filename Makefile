@@ -100,7 +100,7 @@ test-system:
 	$(PYTEST) --prepare -m 'not variant' tests/system
 
 # The suites of the lab, as arguments of pytest. docs/development/lab.md says what each is for.
-SUITES  := usual short variants days comparison upgrade incidents losses guests fleet stacks scheduler pythons dist
+SUITES  := usual short variants days comparison upgrade incidents losses guests fleet stacks scheduler hardware pythons dist
 SUITE   ?= usual
 CLUSTER := tests/cluster tests/contract
 TOOLS   := tests/system/options tests/system/pacemaker/test_scheduler.py tests/system/doctor
@@ -119,9 +119,11 @@ suite.fleet      := -n 0 -m fleet tests/cluster/operations
 suite.stacks     := -n 0 -m stacks -k '$(subst $(COMMA), or ,$(PROFILE))' tests/cluster/stacks
 suite.scheduler  := --dist load tests/system/options tests/system/pacemaker/test_simulate_excerpt.py \
   $(if $(INPUTS),tests/support/pacemaker/moves_of_inputs.py tests/support/history/reasons_of_inputs.py)
+suite.hardware   := -n 0 tests/hardware/recorded_hosts.py
 suite.pythons    := tests/cluster/live/test_commands_end.py tests/system/tui/test_drag.py
 suite.dist       := -m dist tests/cluster/install
 size.incidents   := VMFERRY_INCIDENTS=$(or $(INCIDENTS),1)
+size.hardware    := VMFERRY_HARDWARE_INPUTS=$(INPUTS)
 size.pythons     := VMFERRY_PYTHONS='$(PYTHONS)'
 size.scheduler   := VMFERRY_OPTION_CLUSTERS=2000 VMFERRY_MOVE_CLUSTERS=5000 VMFERRY_SCHEDULER_INPUTS=$(INPUTS)
 

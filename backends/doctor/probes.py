@@ -11,10 +11,11 @@ import msgspec
 from lxml import etree
 
 from backends.doctor.context import CheckContext, cached_per_context
-from backends.domain.model import Domain
+from backends.domain.model import Domain, Machine
 from backends.domain.parser import parse_domains
 from backends.model.cluster import VM
 from backends.model.cluster_shell import FIND_SHELLS
+from backends.model.commands.guest_commands import VIRSH
 from backends.model.daemons import MAIN_DAEMONS, has_no_connection
 from backends.model.errors import BadAnswer
 from backends.model.failures import cite
@@ -170,6 +171,31 @@ def capabilities(context: CheckContext) -> Mapping[str, etree._Element]:
         except BadAnswer:
             continue
     return found
+
+
+def domain_capabilities_probe(machine: Machine) -> Probe:
+    """Ask what the hypervisor supports for this kind of guest."""
+    words = (
+        "domcapabilities", "--virttype", machine.kind, "--emulatorbin", machine.emulator,
+        "--arch", machine.arch, "--machine", machine.type,
+    )  # fmt: skip
+    return Probe.of(" ".join(words[::2]), *VIRSH, *words)
+
+
+def domain_capabilities(
+    context: CheckContext, machine: Machine, node: str
+) -> etree._Element | None:
+    """Return a node's answer to `domain_capabilities_probe`; `None` if it has given none."""
+    output = context.output(node, domain_capabilities_probe(machine).name)
+    return context.parse_once(_parse_domain_capabilities, output.stdout)
+
+
+def _parse_domain_capabilities(output: str) -> etree._Element | None:
+    try:
+        root = parse(output.encode(), "virsh domcapabilities")
+    except BadAnswer:
+        return None
+    return root if root.tag == "domainCapabilities" else None
 
 
 def memory_bytes(context: CheckContext, vm: VM) -> int | None:

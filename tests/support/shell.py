@@ -34,7 +34,7 @@ ASSEMBLED = {
 MEANT = {
     "backends.audit.boot": "2012,2046",  # a word for each unit
     "backends.clusters.live.polling": "3045",  # `read -t` only in bash
-    "backends.doctor.checks.guest.cpu": "2093",  # WORDS ends no here-document
+    "backends.doctor.checks.guest.cpu_comparison": "2093",  # WORDS ends no here-document
     "backends.doctor.checks.network.certificate_files": "2086",  # a list of files
     "backends.doctor.checks.network.transport": "2119,2120",  # WORDS within a function
     "backends.doctor.checks.storage.drbd": "2015",

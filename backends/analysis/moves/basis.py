@@ -87,10 +87,9 @@ class _Timing(Struct, frozen=True):
 
 
 def speed_limit_bytes_per_s(vm: VM) -> int | None:
-    """The lower of the agent's `migration_speed` and virsh's `--bandwidth`."""
+    """virsh's `--bandwidth`, which replaces the agent's `migration_speed`."""
     option = re.search(r"--bandwidth[ =](\d{1,9})(?!\S)", vm.settings.options_of_virsh)
-    limits = (vm.migration_speed_bytes_per_s, int(option[1]) * MiB if option else None)
-    return min(filter(None, limits), default=None)
+    return (int(option[1]) * MiB if option else None) or vm.migration_speed_bytes_per_s or None
 
 
 def used_bytes(vm: VM, resident_bytes: int | None) -> int:

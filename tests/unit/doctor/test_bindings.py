@@ -14,7 +14,10 @@ from support.doctor.cases import make, resource, vm
 
 ADDRESSES, SOCKETS = bindings.ADDRESSES.name, "listening sockets"
 HOSTS = {
-    "alpha": {ADDRESSES: "2: eth0    inet 192.0.2.1/24 scope global eth0\n", SOCKETS: ""},
+    "alpha": {
+        ADDRESSES: "2: eth0    inet 192.0.2.1/24\n2: eth0    inet6 2001:db8::1/64\n",
+        SOCKETS: "",
+    },
     "bravo": {ADDRESSES: "2: eth0    inet 192.0.2.12/24 scope global eth0\n", SOCKETS: ""},
 }
 

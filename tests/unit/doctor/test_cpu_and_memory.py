@@ -51,7 +51,8 @@ SUPERSET = "The CPU provided by hypervisor on the host is a superset of CPU desc
 
 
 def compared(context: CheckContext, node: str) -> Probe:
-    (probe,) = [each for each in cpu.further_probes(context, node) if each.name.startswith("cpu")]
+    asked = (*cpu.further_probes(context, node), *cpu.last_probes(context, node))
+    (probe,) = [each for each in asked if each.name.startswith("cpu")]
     return probe
 
 
@@ -80,7 +81,7 @@ class TestCpu:
         script = compared(context, "bravo").script
         assert "EPYC-Rome" in script and "x2apic" in script
         assert "--virttype kvm" in script and "--machine pc-q35-7.2" in script
-        assert not list(cpu.further_probes(context, "alpha"))
+        assert [each.name for each in cpu.further_probes(context, "alpha")] == ["emulators"]
 
     def test_guests_of_one_kind_are_compared_once(self) -> None:
         other = DOMAIN.replace("web1", "web2")
@@ -91,7 +92,7 @@ class TestCpu:
     def test_one_that_cannot_run_there_says_what_is_lacking(self) -> None:
         context, findings = machines(INCOMPATIBLE)
         assert findings == [(State.WRONG, "bravo", "web1")]
-        assert "avx512f, hle" in only(cpu.judge, context, "cpu").seen
+        assert "lacks avx512f and hle" in only(cpu.judge, context, "cpu").seen
 
     @pytest.mark.parametrize(
         "output", [ProbeResult(), ProbeResult(1, "", "error: unknown command")]
@@ -212,7 +213,7 @@ def between_hosts(alpha, bravo, on_bravo=HAS_ALL, on_alpha=LACKS, domain=PASSTHR
         "bravo": {"capabilities": bravo, "emulators": "/usr/bin/qemu-system-x86_64\n"},
     }
     for node, answer in (("alpha", on_alpha), ("bravo", on_bravo)):
-        asked = cpu.further_probes(make(outputs), node)
+        asked = cpu.last_probes(make(outputs), node)
         outputs[node] |= {each.name: answer for each in asked if "cpu-compare" in each.script}
     findings = list(cpu.judge(make(outputs)))
     (there,) = [each for each in findings if each.affects("web1", "alpha", "bravo")]
@@ -250,15 +251,14 @@ class TestTwoHostCpus:
 
     def test_a_feature_that_is_hidden_from_the_guest_is_not_missed(self) -> None:
         hidden = PASSTHROUGH.replace("'require' name='x2apic'", "'disable' name='vaes'")
-        there, back = between_hosts(host(), host(features=""), domain=hidden)
-        assert there.state is State.WARNING and not back
+        less = replace(LACKS, stderr=LACKS.stderr.replace("pku, erms", "vaes"))
+        there, _ = between_hosts(host(), host(features=""), less, HAS_ALL, hidden)
+        assert there.state is State.OK
 
-    @pytest.mark.parametrize(
-        ("answer", "state"), [(UNKNOWN_MODEL, State.WARNING), (LACKS, State.WRONG)]
-    )
-    def test_one_cpu_under_two_names_is_a_warning_unless_a_feature_is_off(self, answer, state):
+    @pytest.mark.parametrize(("answer", "state"), [(UNKNOWN_MODEL, State.OK), (LACKS, State.WRONG)])
+    def test_one_cpu_under_two_names_is_fine_unless_a_feature_is_off(self, answer, state):
         """A newer libvirt knows a model by its own name that was another one's with features."""
-        there, _ = between_hosts(host("EPYC-Rome-v4", "", family=23), ROME, on_bravo=answer)
+        there, _ = between_hosts(host("EPYC-Rome-v4", "", family=23), ROME, answer, HAS_ALL)
         assert there.state is state and "lacks vaes" not in there.seen
 
     def test_two_cpus_under_one_name_are_a_warning(self) -> None:

@@ -134,4 +134,3 @@ def test_the_look_tells_what_is_there_by_name() -> None:
         ["sh", "-c", probes[0].script], capture_output=True, text=True, check=True
     )
     assert answer.stdout.splitlines()[0] == "link lo" and "br-dmz" not in answer.stdout
-    assert not list(further_probes(context({}, BRIDGE), "alpha"))

@@ -1,5 +1,7 @@
 """The target's libvirt and QEMU have to support what a guest uses."""
 
+import re
+
 import pytest
 
 from backends.doctor.checks.guest import hypervisor
@@ -60,11 +62,13 @@ def test_without_the_command_only_the_releases_are_compared(qemu, state):
 
 def test_the_vcpus_have_to_be_within_the_limit():
     assert not findings("", OFFERED, vcpus=128)
-    assert [each.impact for each in findings("", OFFERED, vcpus=1024)] == [CANNOT_RUN]
+    larger = re.sub(r"<vcpu max='\d+'", "<vcpu max='1024'", OFFERED)
+    assert [each.impact for each in findings("", OFFERED, larger, vcpus=1024)] == [CANNOT_RUN]
 
 
 def test_a_network_filter_has_to_be_defined():
     device = "<interface type='bridge'><filterref filter='no-spam'/></interface>"
     listed = " 11111111-2222-3333-4444-555555555555   {}\n"
     assert not findings(device, listed.format("no-spam"))
-    assert [each.impact for each in findings(device, listed.format("no-spam-2"))] == [CANNOT_RUN]
+    (finding,) = findings(device, listed.format("no-spam-2"), listed.format("no-spam"))
+    assert finding.impact == CANNOT_RUN

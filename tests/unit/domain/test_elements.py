@@ -16,18 +16,20 @@ from support.storage.cases import QEMU, place, places
 
 UUID = "11111111-2222-3333-4444-555555555555"
 HOST = (
-    "<capabilities><host>{}<topology><cells><cell id='0'><cpus><cpu id='0'/></cpus></cell></cells>"
+    "<capabilities><host><topology><cells><cell id='0'><cpus><cpu id='0'/></cpus></cell></cells>"
     "</topology><cpu><counter name='tsc' frequency='1000' scaling='no'/></cpu></host><guest>"
     "<arch name='x86_64'><domain type='kvm'/></arch></guest></capabilities>"
 )
 LOCAL = ("/dev/sda1", "ext4", "/")
 SOURCE = {
-    "capabilities": HOST.format("<secmodel><model>selinux</model></secmodel>"),
+    "capabilities": "<capabilities><host><secmodel><model>selinux</model></secmodel></host>"
+    "<guest><arch name='x86_64'><machine>pc-q35-99</machine></arch></guest></capabilities>",
+    "host addresses": "2: eth0    inet 192.0.2.1/24\n",
     "host paths": "/x\n/dev/iommu\n/dev/vhost-vsock\n",
     "storage places": places("alpha", place("/x", mount=LOCAL)),
 }
 BARE_TARGET = {
-    "capabilities": HOST.format(""),
+    "capabilities": HOST,
     "device networks": "\0",
     "memory": "MemAvailable: 1024 kB\n",
     "defined domains": f"{UUID} other\n#autostart\nstarted\n",

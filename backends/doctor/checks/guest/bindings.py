@@ -8,8 +8,10 @@ from __future__ import annotations
 import ipaddress
 import re
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from functools import partial
 
+from backends.doctor import proof
 from backends.doctor.check import Check, Recheck
 from backends.doctor.checks.network.listener import SOCKETS, listening
 from backends.doctor.checks.resource.fixes import edit_definition
@@ -97,11 +99,15 @@ def _probes(context: CheckContext) -> list[Probe]:
 def judge(context: CheckContext) -> Iterator[Finding]:
     yield from judge_ports(context)
     for vm, resource, bindings in _bound(context):
+        home, addresses = vm.node or "", _list_addresses(context, vm, bindings)
+        for address in _list_foreign(context, addresses, home):
+            seen = _describe_foreign(addresses[address], address)
+            yield proof.report_removal(Topic.DEVICES, _CHECK, seen, vm.id, home)
         for target in filter(context.answered, context.targets(vm.id)):
             for finding in (
                 *_of_addresses(context, vm, target, bindings),
-                *_of_paths(context, vm.node or "", target, bindings),
-                *_of_pins(context, target, bindings),
+                *_of_paths(context, home, target, bindings),
+                *_of_pins(context, home, target, bindings),
             ):
                 yield _of_move(finding, vm, resource, target)
 
@@ -151,62 +157,85 @@ def _of_ports(context: CheckContext, target: str, sockets: list[Socket]) -> Iter
             yield _wrong(_PORTS, Code.PORT_TAKEN, seen, fix)
 
 
+def _list_addresses(context: CheckContext, vm: VM, bindings: Bindings) -> dict[str, str]:
+    """Return the device for each address in the migratable XML. The live XML also has those from
+    qemu.conf, for which the target takes its own."""
+    sent = migratable_domain(context, vm)
+    sockets = (sent.bindings if sent else bindings).sockets
+    return {address: each.device for each in sockets if (address := _own_address(each))}
+
+
+def _list_foreign(context: CheckContext, addresses: Iterable[str], node: str) -> list[str]:
+    """Return the addresses on which the node is seen to be unable to listen."""
+    output = context.output(node, ADDRESSES.name)
+    own = re.findall(r"\binet6? ([0-9a-f.:]+)", output.stdout)
+    foreign = [address for address in addresses if output.ok and address not in own]
+    return [each for each in foreign if "nonlocal" not in output.lines or "." not in each]
+
+
 def _of_addresses(
     context: CheckContext, vm: VM, target: str, bindings: Bindings
 ) -> Iterator[Finding]:
-    """Judge the addresses in the migratable XML. The live XML also has those from qemu.conf, for
-    which the target takes its own."""
-    sent = migratable_domain(context, vm)
-    sockets = (sent.bindings if sent else bindings).sockets
-    wanted = {address: each.device for each in sockets if (address := _own_address(each))}
-    there = context.output(target, ADDRESSES.name)
+    wanted, there = _list_addresses(context, vm, bindings), context.output(target, ADDRESSES.name)
     if wanted and not there.ok:
         yield unanswered(Topic.DEVICES, _CHECK, target, "its addresses", there, RUN_UNKNOWN)
         return
-    own = re.findall(r"\binet6? ([0-9a-f.:]+)", there.stdout)
-    for address, device in wanted.items():
-        if address in own or ("nonlocal" in there.lines and "." in address):
-            continue
-        if sent is None:
+    for address in proof.find_lacks(vm.node or "", target, partial(_list_foreign, context, wanted)):
+        device = wanted[address]
+        if migratable_domain(context, vm) is None:
             what = f"whether its {device} keeps the address {address}"
             output = context.output(vm.node or "", MIGRATABLE)
             yield unanswered(Topic.DEVICES, _CHECK, target, what, output, RUN_UNKNOWN)
         else:
-            seen = f"its {device} listens on {address}, which is no address of that node"
+            seen = _describe_foreign(device, address)
             fix = "listen on 127.0.0.1 (no remote access), or on a <listen type='network'/>"
             yield _wrong(_CHECK, Code.ADDRESS_MISSING, seen, fix)
+
+
+def _describe_foreign(device: str, address: str) -> str:
+    return f"its {device} listens on {address}, which is no address of that node"
 
 
 def _of_paths(
     context: CheckContext, home: str, target: str, bindings: Bindings
 ) -> Iterator[Finding]:
-    """What this login cannot see where the guest runs, it cannot miss elsewhere."""
     here, there = (context.output(node, PATHS) for node in (home, target))
     if bindings.paths and (silent := [each for each in (here, there) if not each.ok]):
         yield unanswered(
             Topic.DEVICES, _CHECK, target, "the paths of its devices", silent[0], RUN_UNKNOWN
         )
         return
-    for path, device in bindings.paths:
-        if path in here.lines and path not in there.lines:
-            seen = f"its {device} needs {path}, which is not there"
-            missing = _wrong(_CHECK, Code.DEVICE_MISSING, seen, "a path that every node has")
-            yield replace(missing, file=path)
+
+    def list_missing(node: str) -> list[tuple[str, str]]:
+        found = context.output(node, PATHS).lines
+        return [(path, device) for path, device in bindings.paths if path not in found]
+
+    for path, device in proof.find_lacks(home, target, list_missing):
+        seen = f"its {device} needs {path}, which is not there"
+        missing = _wrong(_CHECK, Code.DEVICE_MISSING, seen, "a path that every node has")
+        yield replace(missing, file=path)
 
 
-def _of_pins(context: CheckContext, target: str, bindings: Bindings) -> Iterator[Finding]:
-    host = capabilities(context).get(target)
+def _of_pins(
+    context: CheckContext, home: str, target: str, bindings: Bindings
+) -> Iterator[Finding]:
     for pinned, where, what, tag in (
         (bindings.cpus, "cell/cpus/cpu", "CPU", "cputune"),
         (bindings.cells, "cell", "NUMA node", "numatune"),
     ):
-        listed = (
-            host.iterfind(f"host/topology/cells/{where}") if pinned and host is not None else ()
-        )
-        there = {number(each.get("id")) for each in listed}
-        if there and (lacking := pinned - there):
+        if lacking := proof.find_lacks(home, target, partial(_list_absent, context, pinned, where)):
             seen = f"it is pinned to {what} {min(lacking)}, which that node does not have"
             yield _wrong(_CHECK, Code.DEVICE_MISSING, seen, f"a <{tag}> that fits every node")
+
+
+def _list_absent(
+    context: CheckContext, pinned: frozenset[int], where: str, node: str
+) -> frozenset[int]:
+    """Return the CPUs or NUMA nodes that the node's topology does not list."""
+    host = capabilities(context).get(node)
+    listed = host.iterfind(f"host/topology/cells/{where}") if pinned and host is not None else ()
+    there = {number(each.get("id")) for each in listed}
+    return pinned - there if there else frozenset()
 
 
 CHECK = Check(

@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping
 
 from msgspec import Struct
 
+from backends.doctor import proof
 from backends.doctor.check import Check
 from backends.doctor.checks.guest import networks
 from backends.doctor.context import CheckContext, cached_per_context
@@ -63,11 +64,11 @@ def needs_of(guest: Domain) -> Needs:
 
 
 def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
-    """Look for everything that guests of the other nodes need on this one."""
+    """Look for everything that guests need on this node."""
     needs = [
         each
         for each, vms in _needed(context).items()
-        if any(context.may_go(vm, node) for vm in vms)
+        if any(node in context.hosts(vm) for vm in vms)
     ]
     links = sorted({name for each in needs for name in each.links})
     files = sorted({name for each in needs for name in each.files})
@@ -75,7 +76,8 @@ def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
         yield Probe(
             THINGS,
             f"for n in {shlex.join(links)}; do"
-            ' [ -e "/sys/class/net/$n" ] && printf \'link %s\\n\' "$n"; done\n'
+            ' { [ -e "/sys/class/net/$n" ] || ip link show dev "$n" >/dev/null 2>&1; } &&'
+            " printf 'link %s\\n' \"$n\"; done\n"
             f"for f in {shlex.join(files)}; do"
             ' [ -e "$f" ] && printf \'file %s\\n\' "$f"; done; true',
             is_quick=not files,
@@ -102,10 +104,10 @@ def _running(context: CheckContext) -> tuple[tuple[str, str, Needs], ...]:
 
 
 def judge(context: CheckContext) -> Iterator[Finding]:
-    met: set[tuple[Needs, tuple[str, ...]]] = set()  # most VMs need the same
+    met: set[tuple[Needs, str, tuple[str, ...]]] = set()  # most VMs need the same
     for vm, home, needs in _running(context):
-        asked = needs, tuple(context.targets(vm))
-        missing = () if asked in met else tuple(_missing(context, vm, needs))
+        asked = needs, home, tuple(context.targets(vm))
+        missing = () if asked in met else tuple(_missing(context, vm, home, needs))
         if not missing:
             met.add(asked)
         good = True
@@ -133,12 +135,21 @@ def _is_forbidden(kind: str, libvirt: Release | None, qemu: Release | None) -> b
     return kind in _VFIO and qemu < _MIGRATES_VFIO
 
 
-def _missing(context: CheckContext, vm: str, needs: Needs) -> Iterator[Finding]:
+def _missing(context: CheckContext, vm: str, home: str, needs: Needs) -> Iterator[Finding]:
     lacks = {f"link {name}": networks.describe_missing_link(name) for name in needs.links}
     files = {f"file {name}": name for name in needs.files}
     for line, name in files.items():
         fix = Fix((f"# install or copy {shlex.quote(name)}, as on the guest's node",))
         lacks[line] = Lack(f"there is no {name}", (fix,))
+
+    def list_missing(node: str) -> list[str]:
+        output = context.output(node, THINGS)
+        found = {line.strip() for line in output.lines}
+        return [line for line in lacks if output.ok and line not in found]
+
+    for line in list_missing(home):
+        removal = proof.report_removal(Topic.DEVICES, "devices", lacks[line].seen, vm, home)
+        yield replace(removal, file=files.get(line))
     for target in filter(context.answered, context.targets(vm)) if lacks else ():
         output = context.output(target, THINGS)
         if not output.ok:
@@ -146,11 +157,9 @@ def _missing(context: CheckContext, vm: str, needs: Needs) -> Iterator[Finding]:
             unknown = unanswered(Topic.DEVICES, "devices", target, what, output, RUN_UNKNOWN)
             yield replace(unknown, vm=vm)
             continue
-        known, paths = {line.strip() for line in output.lines}, (MigrationPath(target=target),)
-        for line, lack in lacks.items():
-            if line not in known:
-                finding = replace(networks.report_lack(lack), file=files.get(line))
-                yield replace(finding, node=target, vm=vm, paths=paths)
+        for line in proof.find_lacks(home, target, list_missing):
+            finding = replace(networks.report_lack(lacks[line]), file=files.get(line))
+            yield replace(finding, node=target, vm=vm, paths=(MigrationPath(target=target),))
 
 
 def _judge_passed_through(

@@ -9,21 +9,29 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from functools import partial
 
 from lxml import etree
 
+from backends.doctor import proof
 from backends.doctor.check import Check
 from backends.doctor.context import CheckContext, cached_per_context
-from backends.doctor.probes import capabilities, domain, qemu_release, unanswered
+from backends.doctor.probes import (
+    capabilities,
+    domain,
+    domain_capabilities,
+    domain_capabilities_probe,
+    qemu_release,
+    unanswered,
+)
 from backends.domain.model import Capability, Domain, Features
 from backends.domain.values import select, text, texts
 from backends.model.commands.guest_commands import VIRSH
-from backends.model.errors import BadAnswer
 from backends.model.findings import Code, Finding, Fix, MigrationPath, Probe, State, Topic
 from backends.model.impact import CANNOT_RUN, MIGRATION_FAILS, RUN_UNKNOWN, Impact
 from backends.model.replace import replace
 from backends.model.text import any_of
-from backends.pacemaker.xml import number, parse
+from backends.pacemaker.xml import number
 
 _CHECK = "hypervisor"
 FILTERS = Probe.of("network filters", *VIRSH, "nwfilter-list")
@@ -49,12 +57,7 @@ def _guests(context: CheckContext) -> list[tuple[str, str, Domain]]:
 def _capabilities_probe(guest: Domain) -> Probe | None:
     if not guest.features.capabilities and guest.vcpus <= _USUAL_VCPUS:
         return None
-    machine = guest.machine
-    words = (
-        "domcapabilities", "--virttype", machine.kind, "--emulatorbin", machine.emulator,
-        "--arch", machine.arch, "--machine", machine.type,
-    )  # fmt: skip
-    return Probe.of(" ".join(words[::2]), *VIRSH, *words)
+    return domain_capabilities_probe(guest.machine)
 
 
 @cached_per_context
@@ -90,12 +93,10 @@ def judge(context: CheckContext) -> Iterator[Finding]:
 def _judge_capabilities(
     context: CheckContext, guest: Domain, home: str, target: str
 ) -> Iterator[Finding]:
-    """Compare with the target's list. What the guest's own node does not list either is no fault:
-    the guest runs there, so that list is incomplete."""
     if (probe := _capabilities_probe(guest)) is None:
         return
     outputs = [context.output(node, probe.name) for node in (home, target)]
-    here, there = (context.parse_once(_parse_capabilities, each.stdout) for each in outputs)
+    there = domain_capabilities(context, guest.machine, target)
     if there is None:
         is_same = qemu_release(context, home) == qemu_release(context, target) is not None
         if is_same and all(_NOT_OFFERED.search(each.stderr) for each in outputs):
@@ -105,26 +106,25 @@ def _judge_capabilities(
             what = "what its hypervisor supports"
             yield unanswered(Topic.DEVICES, _CHECK, target, what, outputs[1], RUN_UNKNOWN)
         return
-    missing = [
-        each
-        for each in guest.features.capabilities
-        if _lacks(there, each) and (here is None or not _lacks(here, each))
-    ]
-    if missing:
+    if missing := proof.find_lacks(home, target, partial(_list_unsupported, context, guest)):
         seen = f"the hypervisor there does not support {any_of(each.label for each in missing)}"
         swtpm = " and swtpm" if any(each.element == "devices/tpm" for each in missing) else ""
         yield _wrong(seen, f"install the same packages of QEMU{swtpm} as on {home}")
-    if guest.vcpus > (limit := number(text(there, "vcpu/@max")) or guest.vcpus):
+    if proof.is_lacking(home, target, partial(_has_too_many_vcpus, context, guest)):
+        limit = text(there, "vcpu/@max")
         seen = f"it has {guest.vcpus} vCPUs, and the hypervisor there allows {limit}"
         yield _wrong(seen, f"evacuate it, install the same kernel and QEMU as on {home}, reboot")
 
 
-def _parse_capabilities(output: str) -> etree._Element | None:
-    try:
-        root = parse(output.encode(), "virsh domcapabilities")
-    except BadAnswer:
-        return None
-    return root if root.tag == "domainCapabilities" else None
+def _list_unsupported(context: CheckContext, guest: Domain, node: str) -> list[Capability]:
+    if (offered := domain_capabilities(context, guest.machine, node)) is None:
+        return []
+    return [each for each in guest.features.capabilities if _lacks(offered, each)]
+
+
+def _has_too_many_vcpus(context: CheckContext, guest: Domain, node: str) -> bool:
+    offered = domain_capabilities(context, guest.machine, node)
+    return offered is not None and guest.vcpus > (number(text(offered, "vcpu/@max")) or guest.vcpus)
 
 
 def _lacks(offered: etree._Element, wanted: Capability) -> bool:
@@ -142,31 +142,48 @@ def _judge_filters(
     if features.network_filters and not output.ok:
         yield unanswered(Topic.DEVICES, _CHECK, target, "its network filters", output, RUN_UNKNOWN)
         return
-    for name in features.network_filters:
-        if name not in _FILTER.findall(output.stdout):
-            fix = f"copy it from {home} with virsh nwfilter-dumpxml and virsh nwfilter-define"
-            yield _wrong(f"the network filter {name} is not defined there", fix)
+    for name in proof.find_lacks(home, target, partial(_list_undefined, context, features)):
+        fix = f"copy it from {home} with virsh nwfilter-dumpxml and virsh nwfilter-define"
+        yield _wrong(f"the network filter {name} is not defined there", fix)
+
+
+def _list_undefined(context: CheckContext, features: Features, node: str) -> list[str]:
+    output = context.output(node, FILTERS.name)
+    defined = _FILTER.findall(output.stdout)
+    return [name for name in features.network_filters if output.ok and name not in defined]
 
 
 def _judge_host(
     context: CheckContext, features: Features, home: str, target: str
 ) -> Iterator[Finding]:
-    here, there = (capabilities(context).get(node) for node in (home, target))
-    if here is None or there is None:
+    hosts = capabilities(context)
+    if home not in hosts or target not in hosts:
         return  # the check of the daemon reports that
-    ours, theirs = (texts(each, "host/secmodel/model/text()") for each in (here, there))
-    for model in features.security_models:
-        if model in ours and model not in theirs:
-            seen = f"it is confined by {model}, which libvirt does not use there"
-            fix = (
-                f"evacuate it, enable {model} as on {home}, and check security_driver in qemu.conf"
-            )
-            yield _wrong(seen, fix, MIGRATION_FAILS)
-    fixed_hz = number(text(there, "host/cpu/counter[@name='tsc'][@scaling='no']/@frequency"))
-    if features.tsc_hz and fixed_hz and abs(features.tsc_hz / fixed_hz - 1) > _TSC_TOLERANCE:
+
+    def list_unused_models(node: str) -> list[str]:
+        used = texts(hosts[node], "host/secmodel/model/text()")
+        return [model for model in features.security_models if model not in used]
+
+    def has_other_tsc(node: str) -> bool:
+        fixed_hz = _read_fixed_tsc_hz(hosts[node])
+        if not features.tsc_hz or not fixed_hz:
+            return False
+        return abs(features.tsc_hz / fixed_hz - 1) > _TSC_TOLERANCE
+
+    for model in proof.find_lacks(home, target, list_unused_models):
+        seen = f"it is confined by {model}, which libvirt does not use there"
+        fix = f"evacuate it, enable {model} as on {home}, and check security_driver in qemu.conf"
+        yield _wrong(seen, fix, MIGRATION_FAILS)
+    if proof.is_lacking(home, target, has_other_tsc):
+        fixed_hz = _read_fixed_tsc_hz(hosts[target])
         seen = f"its TSC runs at {features.tsc_hz} Hz, and the CPU there only at {fixed_hz} Hz"
         fix = "remove the frequency of <timer name='tsc'>, and invtsc with it"
         yield _wrong(seen, f"{fix}, in the VM's config file on every node; then restart the VM")
+
+
+def _read_fixed_tsc_hz(host: etree._Element) -> int | None:
+    """Return the frequency of a node's TSC, if its CPU cannot scale that for a guest."""
+    return number(text(host, "host/cpu/counter[@name='tsc'][@scaling='no']/@frequency"))
 
 
 def _wrong(seen: str, fix: str, impact: Impact = CANNOT_RUN) -> Finding:

@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping
 from lxml import etree
 from msgspec import Struct
 
+from backends.doctor import proof
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.inventory import NETWORKS, VIRSH, Lack
 from backends.doctor.probes import domains, unanswered
@@ -88,17 +89,28 @@ def _judge_node(
             yield doubt(NETWORKS.probe_name)
     elif not links.ok:
         yield doubt(LINKS.name)
-    elif _lacks_link(there, links.lines, is_active=name in inventory.active):
-        lack = describe_missing_link(there.links[0])
-        yield report_lack(replace(lack, seen=f"{lack.seen}, which the network {name} uses"))
+    elif link := _find_missing_link(context, name, node):
+        lack = describe_missing_link(link)
+        lack = replace(lack, seen=f"{lack.seen}, which the network {name} uses")
+        if node == home:
+            yield proof.report_removal(Topic.DEVICES, _CHECK, lack.seen, resource.id, home)
+        elif proof.is_lacking(
+            home, node, lambda each: _find_missing_link(context, name, each) == link
+        ):
+            yield report_lack(lack)
     elif here is not None:
         for group in groups:
             yield from _compare_groups(name, group, here, there, home)
 
 
-def _lacks_link(network: Network, links: list[str], *, is_active: bool) -> bool:
-    is_needed = bool(network.links) and (is_active or not network.creates_link)
-    return is_needed and {*network.links}.isdisjoint(links)
+def _find_missing_link(context: CheckContext, name: str, node: str) -> str | None:
+    """Return the link that a node's network needs, if the node is seen to lack it."""
+    inventory, links = NETWORKS.read(context, node), context.output(node, LINKS.name)
+    network = _read_network(context, node, name)
+    if inventory is None or network is None or not network.links or not links.ok:
+        return None
+    is_needed = name in inventory.active or not network.creates_link
+    return network.links[0] if is_needed and {*network.links}.isdisjoint(links.lines) else None
 
 
 def describe_missing_link(name: str) -> Lack:
