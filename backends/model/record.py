@@ -6,12 +6,17 @@ take it back, without the journal of the operator who wrote it.
 
 from __future__ import annotations
 
+from datetime import UTC, datetime
 from enum import StrEnum
 
 from msgspec import Struct
 
+from backends.model.replace import replace
+
 MAINTENANCE = "maintenance"
 ALLOW_MIGRATE = "allow-migrate"
+ON_FAIL = "on-fail"
+TARGET_ROLE = "target-role"
 SIGN_EVERY_S = 5.0
 """How often a running operation gives a sign of life."""
 ABANDONED_AFTER_S = 20.0
@@ -41,6 +46,11 @@ class Setting(Struct, frozen=True):
     """Of a meta attribute: the resource for whose sake it is set."""
     action: str | None = None
     """The name of the operation, if its id does not contain it. crmsh may change the id."""
+    place: str | None = None
+    """`meta_attributes` for an option that stands in a set of its own within the operation. A
+    colleague's value, which is an attribute of the operation, can be told from that."""
+    until: str | None = None
+    """When Pacemaker ends it by itself. In ISO 8601, by the cluster's clock."""
 
     @property
     def key(self) -> tuple[str, str | None]:
@@ -83,6 +93,8 @@ class Record(Struct, frozen=True):
     """The preference that is put back in place of the constraint of its move."""
     bans: tuple[str, ...] = ()
     """The ids of the bans of its move. They are not stored in the record, but end with it."""
+    has_expired: bool = False
+    """Whether `until` has passed. The settings with that date are then no longer in force."""
 
     @property
     def key(self) -> tuple[str, str]:
@@ -94,8 +106,17 @@ class Record(Struct, frozen=True):
         return self.life is Life.ABANDONED and self.unreadable is None
 
     @property
+    def until(self) -> str | None:
+        """When Pacemaker ends those of its settings that have a date."""
+        return min(filter(None, (each.until for each in self.settings)), default=None)
+
+    @property
+    def in_force(self) -> tuple[Setting, ...]:
+        return tuple(each for each in self.settings if not (self.has_expired and each.until))
+
+    @property
     def maintenance(self) -> Setting | None:
-        return next((each for each in self.settings if each.name == MAINTENANCE), None)
+        return next((each for each in self.in_force if each.name == MAINTENANCE), None)
 
     @property
     def forbids_migration(self) -> bool:
@@ -111,6 +132,17 @@ class Record(Struct, frozen=True):
     def cause(self) -> str:
         """The resource for whose sake this one is in maintenance mode; otherwise itself."""
         return (self.maintenance and self.maintenance.cause) or self.resource
+
+
+def format_date(at: float) -> str:
+    """Return an end date for these epoch seconds. Such dates can be compared as text."""
+    return f"{datetime.fromtimestamp(at, UTC):%Y-%m-%dT%H:%M:%SZ}"
+
+
+def at_time(record: Record, now: float) -> Record:
+    """Return the record as it is at these epoch seconds of the cluster's clock."""
+    has_expired = record.until is not None and record.until <= format_date(now)
+    return replace(record, has_expired=True) if has_expired else record
 
 
 def sign_name(run: str) -> str:
@@ -133,13 +165,19 @@ def describe_settings(record: Record) -> str:
     if (why := record.unreadable) is not None:
         kind = "a record from a newer version of vmferry" if why.is_later else "a damaged record"
         return f"{kind} ({why.reason})"
-    words = (
-        "tuning" if each.name == PARAMETERS else f"{each.name}={each.value}"
-        for each in record.settings
-        if each.name != CREATED
-    )
+    words = (_describe_setting(record, each) for each in record.settings if each.name != CREATED)
     constraint = f"the constraint for {record.prefers}" if record.prefers else ""
     if record.displaced is not None:
         constraint += f" in place of the one for {record.displaced.node or 'other nodes'}"
     bans = (f"the ban {name}" for name in record.bans)
     return ", ".join(dict.fromkeys(filter(None, (*words, constraint, *bans)))) or "its record"
+
+
+def _describe_setting(record: Record, setting: Setting) -> str:
+    if setting.name == PARAMETERS:
+        return "tuning"
+    if setting.until is None:
+        return f"{setting.name}={setting.value}"
+    if record.has_expired:
+        return f"an expired {setting.name}={setting.value}"
+    return f"{setting.name}={setting.value} until {setting.until}"
