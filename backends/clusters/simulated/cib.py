@@ -299,7 +299,8 @@ def _write_operations(guest: Guest) -> Iterator[str]:
 def write_location(location: Location) -> str:
     """Return a ban or a preference as XML. One with a lifetime has a rule."""
     score = "INFINITY" if location.kind is ConstraintKind.PREFER else "-INFINITY"
-    words = {"id": location.id, "rsc": location.vm, "role": "Started"}
+    mark = {"resource-discovery": "always"} if location.is_move_ban else {"role": "Started"}
+    words = {"id": location.id, "rsc": location.vm, **mark}
     if location.expires is None:
         return write_element("rsc_location", {**words, "node": location.node, "score": score})
     node = {"attribute": "#uname", "operation": "eq", "value": location.node}

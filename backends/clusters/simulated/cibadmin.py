@@ -304,4 +304,5 @@ def _location(element: Element) -> Location:
     kind = ConstraintKind.BAN if said.get("score") == "-INFINITY" else ConstraintKind.PREFER
     node, end = said.get("node") or said.get("value", ""), said.get("end")
     at = None if end is None else datetime.fromisoformat(end).timestamp()
-    return Location(element.get("id", ""), said.get("rsc", ""), node, kind, at, end)
+    is_move_ban = said.get("resource-discovery") == "always" and "role" not in said
+    return Location(element.get("id", ""), said.get("rsc", ""), node, kind, at, end, is_move_ban)

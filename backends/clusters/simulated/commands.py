@@ -11,16 +11,23 @@ from xml.etree import ElementTree
 
 from backends.backend import CommandResult
 from backends.clusters.simulated import cibadmin, node_faults, operations, resources, updates, virsh
+from backends.clusters.simulated.cib import write_location
+from backends.clusters.simulated.move_bans import list_new_bans
 from backends.clusters.simulated.op_history import delete_history
 from backends.clusters.simulated.probes import list_files
 from backends.clusters.simulated.state import Guest, Host, Location, MiB, Stage, State
 from backends.model.cluster import Author, ConstraintKind
-from backends.model.commands.constraint_commands import move_together
+from backends.model.commands.constraint_commands import (
+    SET_CONSTRAINTS,
+    delete_constraint,
+    move_together,
+)
 from backends.model.commands.definition_commands import CREATE_FILE, DEFINE_INPUT, REPLACE_FILE
 from backends.model.plan import Command, Edit
 from backends.model.replace import replace
 from backends.model.shutdown import SHUTDOWN
 from backends.model.update import START as START_UPDATE
+from backends.pacemaker.cib.move_bans import list_unbanned
 
 OK = 0
 USAGE = 64
@@ -172,14 +179,18 @@ def prefer(vm: str, node: str) -> Location:
 
 
 def list_argvs(state: State, command: Command) -> list[Sequence[str]]:
-    """The command, and the move of a group that belongs to it if it is the edit of a move."""
-    argvs: list[Sequence[str]] = [command.argv]
+    """The command, and what belongs to it if it is an edit: a move's bans, and its group's move."""
+    unbanned = list_unbanned(command)
+    lifted = (each.id for each in state.constraints if each.is_move_ban and each.vm in unbanned)
+    argvs: list[Sequence[str]] = [*(delete_constraint(name).argv for name in lifted), command.argv]
     edit = command.edit or Edit()
     preferences = {c.vm: c.node for c in state.constraints if c.kind is ConstraintKind.PREFER}
     for vm, node in zip(edit.moves, edit.targets, strict=False):
         group = state.guests[vm].group if vm in state.guests else None
         if group is not None and preferences.get(group, node) != node:
             argvs.append(move_together({group: node}).argv)
+        if bans := "".join(map(write_location, list_new_bans(state, state.constraints, vm, node))):
+            argvs.append((*SET_CONSTRAINTS, f"<constraints>{bans}</constraints>"))
     return argvs
 
 

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 
 from backends.clusters.simulated import commands, node_faults, operations, scheduler
 from backends.clusters.simulated.excerpt import SettledVMs
+from backends.clusters.simulated.move_bans import list_new_bans
 from backends.clusters.simulated.scheduler import Placement
 from backends.clusters.simulated.state import Stage, State
 from backends.clusters.simulated.transitions import complete_actions
@@ -54,7 +55,10 @@ def carry_out(state: State, planned: PlannedMoves) -> tuple[Action, ...]:
     for command in planned.commands:
         commands.execute(state, command.argv)
         operations.end_probes(state)
-    for moves in ([commands.prefer(*move) for move in planned.places.items()], []):
+    wanted = [commands.prefer(*move) for move in planned.places.items()]
+    for vm, node in planned.places.items():
+        wanted += list_new_bans(state, state.constraints, vm, node)
+    for moves in (wanted, []):
         now = scheduler.present(state)
         actions = scheduler.decide(state, Placement(now.places, [*now.constraints, *moves]))
         complete_actions(state, actions)

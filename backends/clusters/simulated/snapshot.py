@@ -11,6 +11,7 @@ from backends.analysis.moves.ties import merge_ties
 from backends.analysis.moves.verdict import DEFAULT_TIMEOUT_S
 from backends.clusters.simulated import resources
 from backends.clusters.simulated.cib import list_meta_sets
+from backends.clusters.simulated.move_bans import list_site_preferences
 from backends.clusters.simulated.state import (
     HOST_OVERHEAD_BYTES,
     IN_FLIGHT,
@@ -47,6 +48,7 @@ from backends.model.replace import replace
 from backends.model.resources import FailCount
 from backends.model.shutdown import SHUTDOWN, Shutdown, parse_shutdown
 from backends.model.vm_settings import Options, VMSettings, checksum_of, read_route
+from backends.pacemaker.cib.move_bans import assign_move_bans
 from backends.pacemaker.cib.records import parse_records
 from backends.pacemaker.config.options import shutdown_limit_s
 from backends.pacemaker.xml import number
@@ -126,7 +128,7 @@ class SnapshotBuilder:
             failures=tuple(state.failures),
             fail_counts=tuple(_fail_counts(state)),
             fencing=tuple(state.fencing),
-            records=tuple(_records(state, *state.records)),
+            records=assign_move_bans([*_records(state, *state.records)], _list_move_bans(state)),
             shutdown=_shutdown(state),
             power_runs=_list_power_runs(state),
             stale=tuple(_list_silent_libvirts(state)),
@@ -302,6 +304,8 @@ def build_vm(state: State, guest: Guest) -> VM:
         cpu_percent=cpu_percent,
         constraints=_list_constraints(state, guest.id),
         group_constraints=_list_constraints(state, guest.group) if guest.group else (),
+        site_preferences=list_site_preferences(state, guest),
+        move_bans=_list_move_bans(state, guest.id),
         migrate_to_timeout_s=guest.migrate_to_timeout_s or DEFAULT_TIMEOUT_S,
         migrate_from_timeout_s=guest.migrate_from_timeout_s or DEFAULT_TIMEOUT_S,
         migrate_to_on_fail=guest.on_fail or "restart",
@@ -340,8 +344,15 @@ def _get_own_managed(guest: Guest) -> str | None:
 
 
 def _list_constraints(state: State, name: str) -> tuple[Constraint, ...]:
-    """List the location constraints of a VM or a group."""
-    return tuple([_build_constraint(state, each) for each in state.constraints if each.vm == name])
+    """List the location constraints of a VM or a group, without the bans of moves."""
+    own = [each for each in state.constraints if each.vm == name and not each.is_move_ban]
+    return tuple([_build_constraint(state, each) for each in own])
+
+
+def _list_move_bans(state: State, vm: str | None = None) -> tuple[Constraint, ...]:
+    """List the bans that moves have set on this VM, or on any."""
+    bans = [each for each in state.constraints if each.is_move_ban and vm in (None, each.vm)]
+    return tuple([_build_constraint(state, each) for each in bans])
 
 
 def _list_sightings(state: State, guest: Guest) -> tuple[str, ...]:

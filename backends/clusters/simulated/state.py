@@ -352,6 +352,8 @@ class Location(Struct, frozen=True):
     kind: ConstraintKind
     expires_at: float | None = None
     expires: str | None = None
+    is_move_ban: bool = False
+    """Whether a move of vmferry has set it, against a site's preference of INFINITY."""
 
     def holds(self, now: float) -> bool:
         return self.expires_at is None or now < self.expires_at

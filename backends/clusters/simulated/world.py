@@ -14,6 +14,7 @@ from backends.clusters.simulated import (
     scheduler,
 )
 from backends.clusters.simulated.generator import generate
+from backends.clusters.simulated.move_bans import list_new_bans
 from backends.clusters.simulated.scheduler import Placement
 from backends.clusters.simulated.snapshot import SnapshotBuilder
 from backends.clusters.simulated.state import Guest, Stage, State
@@ -141,7 +142,9 @@ class World:
             c for c in now.constraints if c.vm not in groups or c.kind is ConstraintKind.BAN
         ]
         for vm in vms:
+            constraints = [c for c in constraints if not (c.is_move_ban and c.vm == vm)]
             constraints = commands.moved(constraints, commands.prefer(vm, node))
+            constraints += list_new_bans(self.state, constraints, vm, node)
         idle = scheduler.decide(self.state, now)
         actions = scheduler.decide(self.state, Placement(now.places, constraints))
         moved = tuple(action for action in actions if action not in idle)

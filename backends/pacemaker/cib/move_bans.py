@@ -5,6 +5,9 @@ The bans end with the move, since they would keep the guest down if its target f
 constraint then holds the VM alone: of nodes with equal scores, Pacemaker chooses the one where a
 resource runs (`assign_best_node` of 2.1.5 and 3.0).
 
+So that they also end without vmferry, the bans get an end date. That must lie beyond the copy:
+while a migration is unfinished, the VM counts as running on its source.
+
 The bans have the ids that `crm_resource --clear` removes. They differ from those of `crm_resource
 --ban` in two attributes, both of which mean the same as Pacemaker's defaults.
 """
@@ -12,6 +15,7 @@ The bans have the ids that `crm_resource --clear` removes. They differ from thos
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
+from datetime import datetime
 
 from lxml import etree
 
@@ -19,10 +23,16 @@ from backends.model.cluster import Constraint, SitePreference
 from backends.model.commands.constraint_commands import ban_id
 from backends.model.meaning import Verb
 from backends.model.plan import Command
-from backends.model.record import Record
+from backends.model.record import Record, format_date
 from backends.model.replace import replace
 from backends.model.text import all_of
-from backends.pacemaker.cib.locations import is_cli_constraint, members_of, read_restrictions
+from backends.pacemaker.cib.locations import (
+    expiry_of,
+    is_cli_constraint,
+    members_of,
+    node_of,
+    read_restrictions,
+)
 from backends.pacemaker.config.nvpairs import INFINITY, score_of
 from backends.pacemaker.config.resolver import ResolvedConfig
 
@@ -79,10 +89,18 @@ def find_rivals(root: etree._Element, vms: Collection[str]) -> dict[str, tuple[s
     return rivals
 
 
-def make_ban(name: str, vm: str, node: str) -> etree._Element:
-    """Return the ban of a move, with this id."""
-    ban = etree.Element("rsc_location", id=name, rsc=vm, node=node, score="-INFINITY")
-    ban.set("resource-discovery", "always")
+def make_ban(name: str, vm: str, node: str, until: datetime | None = None) -> etree._Element:
+    """Return the ban of a move, with this id. With an end date, it has the elements and ids of
+    `crm_resource --ban --lifetime`."""
+    ban = etree.Element("rsc_location", {"id": name, "rsc": vm, "resource-discovery": "always"})
+    if until is None:
+        ban.attrib.update({"node": node, "score": "-INFINITY"})
+        return ban
+    rule = etree.SubElement(ban, "rule", id=f"{name}-rule", score="-INFINITY")
+    is_there = {"attribute": "#uname", "operation": "eq", "value": node}
+    etree.SubElement(rule, "expression", {"id": f"{name}-expr", **is_there})
+    end = format_date(until.timestamp())
+    etree.SubElement(rule, "date_expression", id=f"{name}-lifetime", operation="lt", end=end)
     return ban
 
 
@@ -94,7 +112,7 @@ def list_move_bans(root: etree._Element) -> list[etree._Element]:
         for each in root.iterfind(f"{_LOCATIONS}[@resource-discovery='always']")
         if each.get("role") is None
         and each.get("rsc") is not None
-        and each.get("id") == ban_id(each.get("rsc", ""), each.get("node", ""))
+        and each.get("id") == ban_id(each.get("rsc", ""), node_of(each) or "")
     ]
 
 
@@ -111,17 +129,38 @@ def assign_move_bans(records: Sequence[Record], bans: Sequence[Constraint]) -> t
     return tuple(assigned)
 
 
-def update_move_bans(root: etree._Element, command: Command) -> list[str]:
+def update_move_bans(
+    root: etree._Element, command: Command, until: datetime | None = None
+) -> list[str]:
     """Make the changes to the bans of moves that belong to this edit, and return them in words. A
-    move sets its bans, and they go with the next edit of the VM's `cli-prefer` constraint."""
+    move sets its bans, with `until` as their end date."""
+    if command.edit is None:
+        return []
+    targets = dict(zip(command.edit.moves, command.edit.targets, strict=False))
+    return [*lift_move_bans(root, list_unbanned(command)), *_set_move_bans(root, targets, until)]
+
+
+def list_unbanned(command: Command) -> list[str]:
+    """List the VMs whose bans end with this edit, because it changes their `cli-prefer`."""
     if command.edit is None:
         return []
     meaning = command.meaning
     changed = [*meaning.resources] if meaning.verb in _CHANGE_PREFERENCE else []
     if meaning.name.startswith("cli-prefer-"):
         changed.append(meaning.name.removeprefix("cli-prefer-"))
-    targets = dict(zip(command.edit.moves, command.edit.targets, strict=False))
-    return [*lift_move_bans(root, changed), *_set_move_bans(root, targets)]
+    return changed
+
+
+def renew_move_bans(root: etree._Element, vms: Collection[str], until: datetime) -> list[str]:
+    """Postpone the end of these VMs' dated bans, and return that in words. Each is replaced by a
+    new element, since `Editor` compares only those."""
+    end, renewed = format_date(until.timestamp()), []
+    for ban in list_move_bans(root):
+        name, vm, old_end = ban.get("id", ""), ban.get("rsc", ""), expiry_of(ban)
+        if vm in vms and old_end is not None and old_end < end:
+            next(ban.iterancestors()).replace(ban, make_ban(name, vm, node_of(ban) or "", until))
+            renewed.append(f"extend the constraint {name}")
+    return renewed
 
 
 def lift_move_bans(root: etree._Element, vms: Collection[str]) -> list[str]:
@@ -134,7 +173,9 @@ def lift_move_bans(root: etree._Element, vms: Collection[str]) -> list[str]:
     return lifted
 
 
-def _set_move_bans(root: etree._Element, targets: Mapping[str, str]) -> list[str]:
+def _set_move_bans(
+    root: etree._Element, targets: Mapping[str, str], until: datetime | None
+) -> list[str]:
     purposes = []
     for vm, rivals in find_rivals(root, targets).items():
         nodes = [node for node in rivals if node != targets[vm]]
@@ -143,7 +184,7 @@ def _set_move_bans(root: etree._Element, targets: Mapping[str, str]) -> list[str
             name = ban_id(vm, node)
             for expired in [each for each in constraints if each.get("id") == name]:
                 constraints.remove(expired)
-            constraints.append(make_ban(name, vm, node))
+            constraints.append(make_ban(name, vm, node, until))
         if nodes:
             purposes.append(f"ban {vm} from {all_of(nodes)} for this move")
     return purposes
