@@ -9,7 +9,6 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any, ClassVar
 
-from rich.text import Text
 from textual import events, on, work
 from textual.app import App
 from textual.binding import Binding, BindingType
@@ -54,7 +53,7 @@ from tui.screens.connecting import ConnectScreen
 from tui.screens.history import HistoryNavigator
 from tui.screens.keys import list_view_bindings
 from tui.screens.main import MainScreen
-from tui.screens.quit import GOES_ON, explain_no_switch, quit_dialog, reasons_to_stay
+from tui.screens.quit import describe_dropped, explain_no_switch, quit_dialog, reasons_to_stay
 from tui.terminal import notifications
 from tui.terminal.diff import DiffOutput
 from tui.terminal.filters import filters
@@ -115,7 +114,7 @@ class VmferryApp(App[None]):
         Binding("ctrl+q", "quit", "Quit", id="quit.always", show=False, priority=True,
                 tooltip="Quit from any screen"),
         Binding("ctrl+c", "interrupt", "Quit", id="quit.interrupt", show=False, priority=True,
-                tooltip="Quit without waiting; if text is selected, copy it instead"),
+                tooltip="Wait and quit; twice, quit at once. Copies selected text instead"),
     ]  # fmt: skip
 
     mouse_released = var(False)
@@ -138,6 +137,8 @@ class VmferryApp(App[None]):
         use_keys(keys or {})
         self.backend = backend
         self.journal = journal
+        self.must_leave = asyncio.Event()
+        """Set if the operator does not want to wait for running migrations."""
         self.screen_lost = asyncio.Event()
         """Set if the app ends before its migrations do. The backend then stays open."""
         self.bug_report: Sequence[str] = ()
@@ -357,9 +358,19 @@ class VmferryApp(App[None]):
     async def on_unmount(self) -> None:
         if self._opened.is_set():
             self._last_viewed.note(self._cluster_name, self._clock())
+        if self.screen_lost.is_set():
+            return  # vmferry goes on without its screen.
+        if self._opened.is_set():
             await self._main.controller.runner.wait_for_recalls()
-        if not self.screen_lost.is_set():
-            await self.backend.close()
+        await self.backend.close()
+
+    def interrupt(self) -> None:
+        """End as after a hang-up. If the board has already closed, stop waiting."""
+        if self.screen_lost.is_set():
+            self.must_leave.set()
+            self.exit(return_code=INTERRUPTED)
+        else:
+            self.hang_up()
 
     def hang_up(self) -> None:
         """End because the terminal is gone."""
@@ -399,11 +410,13 @@ class VmferryApp(App[None]):
         """Whether it has connected, and may change the cluster."""
         return self._opened.is_set() and self.backend.writer is not None
 
-    async def wait_for_actions(self) -> None:
-        """Wait until the interrupted actions have ended and unlocked their journal entries."""
-        runner = self._main.controller.runner
-        await runner.wait_for_recalls()
-        await runner.wait_for_recalls()  # A recall that has used up its time is only ending now.
+    def list_action_tasks(self) -> list[asyncio.Task[bool]]:
+        """Return the tasks of the actions that have not ended."""
+        return self._main.controller.runner.list_tasks()
+
+    def describe_dropped(self) -> list[str]:
+        """Say what has been left undone because the board has closed."""
+        return list(describe_dropped(self._main.controller))
 
     def action_step_history(self, towards: int) -> None:
         screen, chosen = self.screen, Selection()
@@ -492,8 +505,8 @@ class VmferryApp(App[None]):
     async def action_interrupt(self) -> None:
         if self.screen.get_selected_text():
             self.screen.action_copy_text()
-        elif self._asks_about_quitting:
-            self.action_quit_at_once()
+        elif self._opened.is_set() and self._main.controller.runner.under_way:
+            self.interrupt()
         else:
             await self.action_quit()
 
@@ -520,7 +533,5 @@ class VmferryApp(App[None]):
         self.exit()
 
     def action_quit_at_once(self) -> None:
-        under_way = self._main.controller.runner.under_way
-        left = "; ".join(escape_control(action.what) for action in under_way)
-        if self.return_code is None:
-            self.exit(message=Text(f"Still running: {left}. {GOES_ON}") if left else None)
+        self.must_leave.set()
+        self._wait_and_quit(True)

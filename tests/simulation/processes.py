@@ -87,7 +87,7 @@ class Process:
             self.ended.set()
 
     def interrupt(self) -> None:
-        """Ctrl-C."""
+        """Ctrl-C. After the first, a command sees its migrations to their end."""
         if self._task is not None:
             self._task.cancel()
 
@@ -99,6 +99,7 @@ class Process:
         if self.state.exists():
             shutil.copytree(self.state, operator.state)
         self.ended.set()
+        self.interrupt()
         self.interrupt()
 
     def _main(self) -> None:
@@ -161,7 +162,7 @@ def own_machines(home: Path) -> Iterator[None]:
         "time.thread_time": lambda: 0.0,
         "os.fsync": lambda _: None,
         "tui.cli.group.is_known_host": lambda *_: False,
-        "tui.cli.context.on_termination": lambda *_: None,
+        "tui.cli.context.on_termination": lambda *_, **__: None,
     }
     with ExitStack() as patches:
         patches.enter_context(patch.dict(os.environ, environment | {"HOME": str(home)}, clear=True))

@@ -84,7 +84,7 @@ FAULTS = {
     ),
     "nothing shows an abandoned protection": (
         {"analysis.health.leftovers.list_leftovers": lambda _: []},
-        "migrate ctrl-c",
+        "migrate killed-for-good",
         "`check` does not tell of what is left",
     ),
     "an evacuation clears all constraints": (

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import signal
 import sys
 from collections.abc import Callable, Coroutine
 from functools import update_wrapper
@@ -20,7 +19,7 @@ from tui.cli.options import options_everywhere
 from tui.cli.output import discard_if_terminal_lost
 from tui.cli.report_names import names_file
 from tui.cli.session import given_options
-from tui.cli.signals import INTERRUPTION, Interruption, on_termination
+from tui.cli.signals import on_termination
 from tui.cli.startup import end_loading
 
 T = TypeVar("T")
@@ -70,16 +69,16 @@ def takes_hosts(function: Callable[..., int | None]) -> Callable[..., int | None
     return hosts(takes_session(function))
 
 
-def run(coroutine: Coroutine[Any, Any, T]) -> T:
-    """Run a coroutine to its end. Ctrl-C, SIGTERM and SIGHUP cancel it and raise `Abort`."""
+def run(coroutine: Coroutine[Any, Any, T], *, changes_cluster: bool = False) -> T:
+    """Run a coroutine to its end. Ctrl-C, SIGTERM and SIGHUP cancel it and raise `Abort`.
+
+    `changes_cluster`: a further Ctrl-C cancels it again, and never breaks into its code.
+    """
 
     async def stoppable() -> T:
         task = asyncio.current_task()
         assert task is not None
-        interruption = Interruption(task)
-        INTERRUPTION.set(interruption)
-        on_termination(interruption.terminate, signal.SIGTERM)
-        on_termination(interruption.hang_up, signal.SIGHUP)
+        on_termination(task.cancel, takes_ctrl_c=changes_cluster)
         return await coroutine
 
     end_loading()

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import signal
 from collections.abc import Callable, Sequence
 from functools import partial
 
@@ -19,8 +18,7 @@ from tui.cli.output import discard_if_terminal_lost, literal
 from tui.cli.signals import on_termination
 from tui.cli.startup import end_loading
 from tui.cli.switching import ClusterSwitch
-from tui.cli.unattended import SUPERVISING, supervise_without_screen
-from tui.screens.quit import GOES_ON
+from tui.cli.unattended import supervise_without_screen
 from tui.terminal.notifications import NO_PROGRESS
 from tui.terminal.output import TerminalOutput, textual_output
 
@@ -69,16 +67,11 @@ def show_board(
 
 async def _until_left(app: VmferryApp) -> None:
     """Run the app. If it is quit or loses its screen, go on until its migrations have ended."""
+    lines: asyncio.Queue[str] = asyncio.Queue()
     # A task of its own, so that the guests do not depend on a broken app's closing.
-    supervising = asyncio.create_task(supervise_without_screen(app))
+    supervising = asyncio.create_task(supervise_without_screen(app, lines.put_nowait))
     watching = asyncio.create_task(_watch_terminal(app))
-
-    def terminate() -> None:
-        supervising.cancel()
-        app.exit(return_code=ExitCode.INTERRUPTED)
-
-    on_termination(terminate, signal.SIGTERM)
-    on_termination(app.hang_up, signal.SIGHUP)
+    on_termination(app.interrupt, on_hang_up=app.hang_up)
     loop = asyncio.get_running_loop()
     with textual_output(on_lost=partial(loop.call_soon_threadsafe, app.hang_up)) as terminal:
         try:
@@ -89,7 +82,7 @@ async def _until_left(app: VmferryApp) -> None:
             terminal.write(NO_PROGRESS)
         _print(terminal, app.bug_report)
         if app.screen_lost.is_set():
-            await _wait_for_supervision(app, supervising, terminal)
+            await _wait_for_supervision(app, supervising, lines, terminal)
     await cancel(supervising, watching)
 
 
@@ -102,16 +95,17 @@ async def _watch_terminal(app: VmferryApp) -> None:
 
 
 async def _wait_for_supervision(
-    app: VmferryApp, supervising: asyncio.Task[list[str]], terminal: TerminalOutput
+    app: VmferryApp,
+    supervising: asyncio.Task[None],
+    lines: asyncio.Queue[str],
+    terminal: TerminalOutput,
 ) -> None:
-    """Print how the interrupted actions have ended, and close the backend."""
-    if not supervising.done():
-        _print(terminal, [SUPERVISING, "Press Ctrl-C to stop waiting."])
+    """Print the lines of the supervision until it has ended, and close the backend."""
+    supervising.add_done_callback(lambda _: lines.put_nowait(""))
     try:
-        _print(terminal, await supervising)
-    except asyncio.CancelledError:  # Ctrl-C or SIGTERM
-        _print(terminal, [GOES_ON])
-        app.exit(return_code=ExitCode.INTERRUPTED)
+        while line := await lines.get():
+            _print(terminal, [line])
+        await supervising
     finally:
         await app.backend.close()
 

@@ -2,21 +2,21 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from textual.content import Content
 from textual.widgets import Button
 
+from backends.analysis.moves.queue import ItemState
 from backends.model.keys import own_key
-from backends.operations.workflows.reboot.journal import name_with_verb
+from backends.model.text import all_of
+from backends.operations.workflows.reboot.journal import describe_interruption, name_with_verb
 from tui.actions.live_dialog import countdown
 from tui.dialogs.notice import Dialog, Shown
 from tui.screens.controller import Controller
 from widgets.base.content import styled
 from widgets.base.marks import Tone
 
-GOES_ON = (
-    "Running migrations continue unsupervised. Queued moves are not started. "
-    "vmferry cleans up at its next start."
-)
 _WAIT = (
     "The board closes, but vmferry supervises running migrations until they end. "
     "Then it cleans up and exits."
@@ -26,7 +26,8 @@ _AT_ONCE = (
     "rebooted. vmferry cleans up at its next start."
 )
 _EITHER_WAY = (
-    "Either way, queued moves are cancelled, and any evacuation or rolling reboot is interrupted."
+    "Either way, moves that have not begun are cancelled, and any evacuation or rolling reboot is "
+    "interrupted."
 )
 _PREVENT = (
     "To prevent the reboot, stay and press {finish} to finish or guard the migration, "
@@ -49,6 +50,25 @@ def reasons_to_stay(controller: Controller) -> list[Content]:
     if lines and under_way:
         lines += [Content("")]
     return lines + [styled(f"➜ {action.what}") for action in under_way]
+
+
+def describe_dropped(controller: Controller) -> Iterator[str]:
+    """Name what was confirmed but is not carried out, because the board has closed."""
+    runner, queue = controller.runner, controller.queue.state
+    cluster = runner.backend.cluster
+    for action in runner.unsent:
+        yield f"vmferry has quit before {action.what}"
+    cancelled: dict[str, list[str]] = {}
+    for item in queue.having(ItemState.QUEUED, ItemState.RUNNING) if queue else ():
+        vm = cluster.vm(item.vm)
+        has_begun = item.migration is not None or cluster.migration(item.vm) is not None
+        if vm is not None and vm.node != item.move.node and not has_begun:
+            cancelled.setdefault(item.move.node, []).append(vm.id)
+    for node, vms in cancelled.items():
+        moves, were = ("move", "was") if len(vms) == 1 else ("moves", "were")
+        yield f"the {moves} of {all_of(vms)} to {node} {were} cancelled"
+    if reboot := describe_interruption(runner.journal, cluster):
+        yield reboot
 
 
 def explain_no_switch(controller: Controller) -> Content | None:
@@ -90,7 +110,7 @@ def _explain_choices() -> list[Content]:
         Content(""),
         Content.assemble((f"Wait and quit ({own_key('q')}). ", "bold"), _WAIT),
         Content(""),
-        Content.assemble(("Quit at once (Ctrl-C). ", "bold"), _AT_ONCE),
+        Content.assemble(("Quit at once. ", "bold"), _AT_ONCE),
         Content(""),
         styled(_EITHER_WAY),
     ]

@@ -119,6 +119,8 @@ class ActionRunner:
         self.steps: dict[RunningAction, Progress] = {}
         """What each of them has reported last."""
         self._checklists: dict[RunningAction, Checklist] = {}
+        self.unsent: list[RunningAction] = []
+        """The actions of `start` that have sent no command yet."""
         self._running: dict[RunningAction, asyncio.Task[bool]] = {}
         self._after_interruption: dict[RunningAction, Then] = {}
         """What to call once an action that the operator has interrupted has ended."""
@@ -217,6 +219,7 @@ class ActionRunner:
         action = action or running_action(proposal)
         if checklist := open_checklist(proposal, self.backend.cluster):
             self._checklists[action] = checklist
+        self.unsent.append(action)
         self.carry_out(action, workflow, then)
 
     def track_moves(self, action: RunningAction, proposal: AnyProposal) -> None:
@@ -261,6 +264,7 @@ class ActionRunner:
         if after_interruption is not None and task.cancelled():
             self.steps.pop(action, None)
             self.under_way.remove(action)
+            self._forget_unsent(action)
             # This closes its journal entry, which a later run would report as a mishap.
             for entry in find_interrupted(self.backend, self.journal).entries:
                 entry.release()
@@ -270,15 +274,22 @@ class ActionRunner:
             then()
 
     def interrupt(self, action: RunningAction, then: Then) -> None:
-        """End a running action as Ctrl-C ends its command. `then` is called once it has ended."""
+        """Cancel a running action without finishing anything. `then` is called at its end."""
         if (task := self._running.get(action)) is not None:
             self._after_interruption[action] = then
             if not task.cancelling():
                 task.cancel()
 
+    def _forget_unsent(self, action: RunningAction) -> None:
+        self.unsent = [each for each in self.unsent if each != action]
+
+    def list_tasks(self) -> list[asyncio.Task[bool]]:
+        """Return the tasks of the actions that have not ended."""
+        return [task for task in self._tasks if not task.done()]
+
     async def wait_for_recalls(self) -> None:
         """Give the cancelled actions time to call off the moves that have not begun."""
-        if running := [task for task in self._tasks if not task.done()]:
+        if running := self.list_tasks():
             await asyncio.wait(running, timeout=RECALLED_WITHIN_S)
 
     async def _run(self, action: RunningAction, workflow: RunWorkflow) -> bool:
@@ -292,6 +303,8 @@ class ActionRunner:
             if progress.stage is Stage.DONE and (is_about_whole_action or action in self._joined):
                 result = progress
             self.steps[action] = progress
+            if progress.is_command:
+                self._forget_unsent(action)
             if checklist := self._checklists.get(action):
                 self._checklists[action] = advance(checklist, progress, self.backend.cluster)
             self._session_events.reported(progress)
@@ -315,6 +328,7 @@ class ActionRunner:
         is_superseded = action in self._superseded and not joined
         self._session_events.ended(action.vms, error, wanted=is_superseded)
         self._on_ended()
+        self._forget_unsent(action)
         self.steps.pop(action, None)
         for each in (action, *joined):
             self.under_way.remove(each)

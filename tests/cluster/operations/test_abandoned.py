@@ -35,7 +35,7 @@ def abandon_move(operator, by=signal.SIGKILL):
             signal.SIGINT,
             ("migrate", "web2", "alpha"),
             marks=pytest.mark.variant,
-            id="Ctrl-C, moved again",
+            id="Ctrl-C twice, moved again",
         ),
     ],
 )

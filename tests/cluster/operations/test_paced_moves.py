@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import signal
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -117,15 +116,18 @@ def test_a_colleague_can_abort_a_copy(site, evacuating, tmp_path):
 
 
 def test_no_copy_begins_after_ctrl_c(site, evacuating):
-    with evacuating(2) as (operator, running):
+    with evacuating(2) as (_, running):
         # The second small copy is about to begin, and may be faster than the recall.
         running.until(lambda: list_copies(site) == {LARGE}, "the end of a small copy")
-        running.interrupt(signal.SIGINT)
-        assert not in_maintenance(site)
+        running.press_ctrl_c()
+        running.until(
+            lambda: not in_maintenance(site) and not all(preferred(site, vm) for vm in SMALL),
+            "the recall",
+        )
         staying = {vm for vm in SMALL if preferred(site, vm) is None}
         hurry(site)
-        rest(site)
-        operator.run("clear", LARGE, "--yes")  # Any such command finishes what was left.
+        running.end().expect(130)
+    assert LARGE not in list_left(site) and not in_maintenance(site)
     assert staying and staying <= list_left(site)
 
 

@@ -209,6 +209,7 @@ def test_the_last_line_says_if_the_list_may_be_incomplete(site, monkeypatch):
 def test_an_evacuation_that_was_abandoned_after_its_standby_is_finished(site, monkeypatch):
     async def interrupt(*_):
         signal.raise_signal(signal.SIGINT)
+        signal.raise_signal(signal.SIGINT)
         await asyncio.Event().wait()
 
     with monkeypatch.context() as patch:

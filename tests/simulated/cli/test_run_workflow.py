@@ -44,9 +44,7 @@ async def test_the_last_line_says_how_it_ended_and_how_the_vm_is(
     printer = ProgressPrinter(as_json=True)
     raised = None
     try:
-        await run_workflow(
-            printer, SUBJECT, ends_with(error, sent=sent), lambda last: f"ended after {last}"
-        )
+        await run_workflow(printer, SUBJECT, ends_with(error, sent=sent), lambda: "half done")
     except (VmferryError, asyncio.CancelledError) as caught:
         raised = caught
     out, err = capsys.readouterr()
@@ -55,4 +53,5 @@ async def test_the_last_line_says_how_it_ended_and_how_the_vm_is(
     assert (last["event"], last["vm"], last["node"]) == (event, "web1", "alpha")
     assert ("reason" in last) == (event == "failed")
     assert ("it runs" in err) == (sent and isinstance(error, Refused | BadConfiguration))
-    assert ("ended after" in err) == (event == "interrupted")
+    assert ("half done" in err) == (sent and event == "interrupted")
+    assert ("nothing was changed" in err) == (not sent and event == "interrupted")

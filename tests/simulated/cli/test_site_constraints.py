@@ -17,7 +17,7 @@ BAN, HOME = "cli-ban-web1-on-charlie", "cli-prefer-web1"
 
 
 class InterruptingWriter(Writer):
-    """Acts like Ctrl-C once the constraint of a move has been sent."""
+    """Acts like a double Ctrl-C once the constraint of a move has been sent."""
 
     def __init__(self, writer):
         self._writer = writer
@@ -83,7 +83,7 @@ def test_clear_after_an_interruption_keeps_the_ban(site, line, vms):
 def test_the_advice_after_ctrl_c_is_harmless_once_another_command_has_cleaned_up(site):
     site.change("ban web1 charlie")
     said = site.interrupt("move web1 bravo")
-    assert "repeat this command" in said and "vmferry clear" not in said
+    assert "will finish this and clean up" in said and "vmferry clear" not in said
     site.change("ban web2 charlie", "ban web2 charlie --lift", "move web1 bravo")
     assert (site.guests["web1"].host, site.constraints) == ("bravo", {BAN: "charlie"})
 

@@ -23,27 +23,31 @@ FOUR = ("build-7", "gitlab", "db-replica", "web1")
 
 
 @asynccontextmanager
-async def hanging_up(backend: SimulatedBackend, journal: Journal) -> AsyncIterator[Operator]:
-    """The terminal hangs up after this block. Then vmferry ends, and no guest has rebooted."""
+async def hanging_up(
+    backend: SimulatedBackend, journal: Journal, said: list[str] | None = None
+) -> AsyncIterator[Operator]:
+    """The terminal hangs up after this block. Then vmferry ends, and no guest has rebooted. `said`
+    gets what it prints."""
+    said = [] if said is None else said
     for guest in backend.world.state.guests.values():
         guest.dirty_rate_bytes_per_s, guest.memory_bytes = 0.0, 1024 * MiB
         guest.migration_speed_bytes_per_s = 20 * MiB
     before = boots(backend)
     async with at_the_app(backend, journal, size=(120, 80)) as operator:
-        supervising = asyncio.create_task(supervise_without_screen(operator.app))
+        supervising = asyncio.create_task(supervise_without_screen(operator.app, said.append))
         yield operator
         operator.app.hang_up()
     await wait_for_exit(backend, supervising)
+    assert "a bug" not in str(said)
     assert boots(backend) == before
 
 
-async def wait_for_exit(backend: SimulatedBackend, supervising: asyncio.Task[list[str]]) -> None:
+async def wait_for_exit(backend: SimulatedBackend, supervising: asyncio.Task[None]) -> None:
     async with asyncio.timeout(900):
         while not supervising.done():
             await backend.advance(1)
             await asyncio.sleep(1)
-    assert "a bug" not in str(supervising.result())
-    assert not backend.cluster.migrations
+    supervising.result()
     await backend.advance(10)
     await backend.close()
 
@@ -75,6 +79,7 @@ async def wait_for_copies(operator: Operator) -> set[str]:
 
 def assert_clean(backend: SimulatedBackend, journal: Journal) -> None:
     cluster = backend.cluster
+    assert not cluster.migrations
     assert not cluster.records and not cluster.failures
     assert not [vm.id for vm in cluster.vms if vm.constraints or vm.maintenance]
     assert not unfinished(journal)
@@ -92,6 +97,53 @@ async def test_a_running_move_is_finished_and_a_later_drop_is_not_begun(backend,
         assert backend.cluster.migration("web1")
     assert list_moved(backend, before) == (set() if fails else {"web1"})
     assert_clean(backend, journal)
+
+
+@pytest.mark.parametrize("keys", [("q", "q"), ("ctrl+c",)])
+async def test_quitting_names_a_confirmed_move_that_it_cancels(backend, journal, keys):
+    said = []
+    async with hanging_up(backend, journal, said) as operator:
+        await drop(operator, "web1")
+        await until_copying(operator, "web1")
+        await drop(operator, "gitlab")
+        await operator.pilot.press(*keys)
+        await operator.app.screen_lost.wait()
+    assert "will start nothing new" in said[0]
+    assert [line for line in said if "cancelled" in line] == [
+        "the move of gitlab to bravo was cancelled"
+    ]
+    assert_clean(backend, journal)
+
+
+async def test_a_move_that_is_still_being_checked_is_not_dropped_silently(
+    backend, journal, monkeypatch
+):
+    said, checking = [], asyncio.Event()
+
+    async def hang(*_):
+        checking.set()
+        await asyncio.Event().wait()
+
+    async with hanging_up(backend, journal, said) as operator:
+        monkeypatch.setattr("backends.operations.sending.run.Run.require_permission", hang)
+        await drop(operator, "web1")
+        await operator.until(checking.is_set, "checking")
+    assert said[-1] == "the move of web1 to bravo was cancelled"
+    assert_clean(backend, journal)
+
+
+async def test_leaving_at_once_completes_the_withdrawal_and_names_what_remains(backend, journal):
+    said = []
+    async with hanging_up(backend, journal, said) as operator:
+        await drop(operator, *FOUR)
+        running = await wait_for_copies(operator)
+        operator.app.interrupt()
+        operator.app.interrupt()
+    assert {each.vm for each in backend.cluster.migrations} == running
+    assert not [vm.id for vm in backend.cluster.vms if vm.maintenance]
+    named = " ".join(line for line in said if "still ha" in line)
+    assert all(record.resource in named for record in backend.cluster.records)
+    assert all(vm in said[-1] for vm in {*FOUR} - running) and "cancelled" in said[-1]
 
 
 @pytest.mark.parametrize("choose", [min, max])
@@ -201,7 +253,7 @@ async def test_a_bug_that_interrupts_a_move_hands_its_migration_on(backend, jour
     monkeypatch.setattr("tui.app.save_bug", str)
     with pytest.raises(ZeroDivisionError):
         async with at_the_app(backend, journal) as operator:
-            supervising = asyncio.create_task(supervise_without_screen(operator.app))
+            supervising = asyncio.create_task(supervise_without_screen(operator.app, print))
             await drop(operator, "web1")
             await until_copying(operator, "web1")
             monkeypatch.setattr(operator.controller.session_events, "reported", lambda _: 1 / 0)

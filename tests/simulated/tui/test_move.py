@@ -298,8 +298,9 @@ async def test_quitting_at_once_disturbs_no_migration_and_the_next_start_finishe
         await operator.until_sees("Quit vmferry?")
         await operator.pilot.click(offset=operator.at("Quit at once  "))
         await operator.until(lambda: not operator.app.is_running, "left")
-        assert not operator.app.screen_lost.is_set()
+        assert operator.app.must_leave.is_set()
         assert outline(writes(operator)) == ["move web1 bravo"]
+    await first.close()
     first.world.advance(60)
 
     again = SimulatedBackend(nodes=3, vms=12, seed=1, speed=0, scenario="calm")

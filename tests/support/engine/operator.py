@@ -50,7 +50,15 @@ class Running:
         code = self.process.wait(2 * PATIENCE_S)
         return Ended(code, self.said)
 
+    def press_ctrl_c(self) -> None:
+        """Return once the command has said that it winds down."""
+        self.process.send_signal(signal.SIGINT)
+        self.until(lambda: "will start nothing new" in self.said, "its answer to Ctrl-C")
+
     def interrupt(self, by: signal.Signals = signal.SIGKILL) -> Ended:
+        """End the command at once. With SIGINT, that takes two."""
+        if by is signal.SIGINT:
+            self.press_ctrl_c()
         self.process.send_signal(by)
         return self.end()
 

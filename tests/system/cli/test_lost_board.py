@@ -58,7 +58,7 @@ async def test_a_copy_that_fails_after_a_hang_up_is_rescued(home, handler):
     try:
         with migrating(home) as terminal:
             terminal.close()
-            await until(lambda: "the screen is lost" in (home / "log").read_text(), "noticed")
+            await until(lambda: "only what is under way" in (home / "log").read_text(), "noticed")
             terminal.process.send_signal(signal.SIGHUP)
             terminal.process.send_signal(signal.SIGUSR2)
             assert terminal.process.wait(timeout=PATIENCE_S) == 130
@@ -93,17 +93,29 @@ def test_the_wait_without_a_screen_can_be_ended(home, number):
         terminal.until_writes("will start nothing new")
         terminal.process.send_signal(number)
         assert terminal.end() == 130
-    assert "cleans up at its next start" in terminal.written
+    assert "web1 still has on-fail=block" in terminal.written
     assert read_cluster(home) == LEFT
 
 
 @pytest.mark.parametrize("front_end", [migrating, migrating_by_command])
-def test_sigterm_waits_for_no_migration_even_if_sighup_follows(home, front_end):
+async def test_sigterm_waits_for_the_migration_even_if_sighup_follows(home, front_end):
     with front_end(home) as terminal:
         terminal.process.terminate()
-        # The hang-up may come so late that only Python's own exit is left for it to end.
-        assert terminal.hang_up() in (130, -signal.SIGHUP)
-    assert read_cluster(home) == LEFT
+        terminal.close()
+        await until(lambda: "only what is under way" in (home / "log").read_text(), "noticed")
+        terminal.process.send_signal(signal.SIGUSR2)
+        assert terminal.process.wait(timeout=PATIENCE_S) == 130
+    assert read_cluster(home) == RESCUED
+
+
+@pytest.mark.parametrize("front_end", [migrating, migrating_by_command])
+def test_a_copy_that_fails_after_ctrl_c_is_rescued(home, front_end):
+    with front_end(home) as terminal:
+        terminal.type("\x03")
+        terminal.until_writes("will start nothing new")
+        terminal.process.send_signal(signal.SIGUSR2)
+        assert terminal.end() == 130
+    assert read_cluster(home) == RESCUED
 
 
 def test_a_copy_that_fails_after_quitting_is_rescued(home):
@@ -119,20 +131,21 @@ def test_a_copy_that_fails_after_quitting_is_rescued(home):
     assert read_cluster(home) == RESCUED
 
 
-@pytest.mark.parametrize("first", ["q", "\x03"], ids=["q", "Ctrl-C"])
-def test_ctrl_c_quits_at_once(home, first):
-    with migrating(home) as terminal:
-        terminal.type(first)
-        terminal.until_sees("Quit at once")
+@pytest.mark.parametrize("front_end", [migrating, migrating_by_command])
+def test_a_second_ctrl_c_leaves_at_once(home, front_end):
+    with front_end(home) as terminal:
         terminal.type("\x03")
-        assert terminal.end() == 0
+        terminal.until_writes("will start nothing new")
+        terminal.type("\x03")
+        assert terminal.end() == 130
+    assert "continues to migrate web1" in terminal.written
     assert read_cluster(home) == LEFT
 
 
 async def test_a_command_rescues_a_copy_that_fails_after_a_hang_up(home):
     with migrating_by_command(home) as terminal:
         terminal.close()
-        await until(lambda: "the screen is lost" in (home / "log").read_text(), "noticed")
+        await until(lambda: "only what is under way" in (home / "log").read_text(), "noticed")
         terminal.process.send_signal(signal.SIGHUP)
         terminal.process.send_signal(signal.SIGUSR2)
         assert terminal.process.wait(timeout=PATIENCE_S) == 130
@@ -147,5 +160,5 @@ def test_the_wait_of_a_command_can_be_ended(home, number):
         terminal.until_writes("will start nothing new")
         terminal.process.send_signal(number)
         assert terminal.end() == 130
-    assert "detached" in terminal.written
+    assert "web1 still has on-fail=block" in terminal.written
     assert read_cluster(home) == LEFT

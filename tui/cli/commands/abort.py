@@ -25,7 +25,7 @@ from tui.cli.formats.migration import progress_words
 from tui.cli.options import Command
 from tui.cli.runner.options import ChangeOptions, takes_change_options
 from tui.cli.runner.resume import finish_entry
-from tui.cli.runner.run import NEXT_START, Invocation, invoke
+from tui.cli.runner.run import Invocation, invoke
 from tui.cli.runner.subject import vm_subject
 from tui.cli.session import Session
 
@@ -90,10 +90,7 @@ async def _abort(typed: str, cli: Invocation) -> None:
             "target": plan.target,
             "endangered": plan.endangered,
         }
-        message = f"interrupted: {vm} may still be in maintenance mode. {NEXT_START}"
-        await cli.offer(
-            proposal, document, vm_subject(cli.backend, vm), left_behind=lambda _: message
-        )
+        await cli.offer(proposal, document, vm_subject(cli.backend, vm))
         for entry in spared:
             if isinstance(entry.intent, SupervisionIntent):
                 await finish_entry(cli.backend, entry, cli.printer)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 import click
 
 from backends.analysis.moves.imbalance import NoBalance
@@ -9,8 +11,8 @@ from backends.operations.workflows.move.balance import propose_balance
 from tui.cli.formats.proposal import actions_document
 from tui.cli.options import Command
 from tui.cli.runner.options import ChangeOptions, takes_change_options
-from tui.cli.runner.run import QUEUE_DETACHED, Invocation, invoke
-from tui.cli.runner.subject import vms_subject
+from tui.cli.runner.run import Invocation, invoke
+from tui.cli.runner.subject import arrival_words, vms_subject
 from tui.cli.session import Session
 
 
@@ -42,6 +44,5 @@ async def _balance(cli: Invocation) -> None:
             cli.printer.print_text(f"fix: {proposal.fix}")
         return
     subject = vms_subject(cli.backend, [each.resource for each in proposal.work.actions])
-    await cli.offer(
-        proposal, actions_document(proposal), subject, left_behind=lambda _: QUEUE_DETACHED
-    )
+    standing = partial(arrival_words, cli.backend, proposal.work.actions)
+    await cli.offer(proposal, actions_document(proposal), subject, standing=standing)

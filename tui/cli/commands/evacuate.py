@@ -33,8 +33,8 @@ from tui.cli.formats.proposal import actions_document, eta_document
 from tui.cli.options import Command
 from tui.cli.runner.consent import first_choice
 from tui.cli.runner.options import ChangeOptions, takes_change_options
-from tui.cli.runner.run import NEXT_CLEANUP, Invocation, invoke
-from tui.cli.runner.subject import node_subject
+from tui.cli.runner.run import Invocation, invoke
+from tui.cli.runner.subject import node_state_words, node_subject
 from tui.cli.session import Session
 
 
@@ -82,7 +82,8 @@ def evacuate(
     separately. If any VM stays, the node is not put into standby, and the exit code is 1.
 
     Only VMs with on-fail=block migrate in parallel, because migrations that share the network are
-    more likely to time out. Ctrl-C stops vmferry, but running migrations continue.
+    more likely to time out. After Ctrl-C, vmferry starts nothing new, and waits for running
+    migrations. A second Ctrl-C leaves them unsupervised.
 
     Other tools call this drain, cordon or maintenance mode. `vmferry unstandby` ends the standby.
     """
@@ -110,10 +111,7 @@ async def _evacuate(
         proposal,
         _document(shown.plan, way) | actions_document(shown) | eta_document(shown),
         replace(subject, words=partial(_standing_words, backend, node)),
-        left_behind=lambda _: (
-            "interrupted: running migrations continue, but no others will start; "
-            f"{_standing_words(backend, node)}. {NEXT_CLEANUP}"
-        ),
+        standing=partial(_describe_interruption, backend, node),
         require_complete=partial(_require_standby, backend, shown.plan, _advise(proposal, way)),
     )
 
@@ -230,6 +228,16 @@ def _document(plan: EvacuationPlan, way: EvacuationWay) -> dict[str, object]:
             for load in plan.loads(way)
         ],
     }
+
+
+def _describe_interruption(backend: Backend, node: str) -> str:
+    words = node_state_words(backend, node)
+    known = backend.cluster.node(node)
+    if known is None or backend.cluster.stale_pacemaker() is not None:
+        return words
+    if staying := [vm.id for vm in list_vms_on(backend.cluster, node)]:
+        words += f", and still has {all_of(staying)}"
+    return words if known.standby else f"{words}; repeat the command to continue"
 
 
 def _standing_words(backend: Backend, node: str) -> str:

@@ -22,8 +22,8 @@ from tui.cli.completion import names_of
 from tui.cli.formats.proposal import actions_document
 from tui.cli.options import Command
 from tui.cli.runner.options import ChangeOptions, takes_change_options
-from tui.cli.runner.run import QUEUE_DETACHED, Invocation, invoke
-from tui.cli.runner.subject import node_subject
+from tui.cli.runner.run import Invocation, invoke
+from tui.cli.runner.subject import arrival_words, node_subject
 from tui.cli.session import Session
 
 
@@ -63,7 +63,8 @@ async def _failback(node: str, cli: Invocation) -> None:
         cli.report_needless(subject, reason.what)
         return
     document = {"node": node, **actions_document(proposal)}
-    has_run = await cli.offer(proposal, document, subject, left_behind=lambda _: QUEUE_DETACHED)
+    standing = partial(arrival_words, cli.backend, proposal.work.actions)
+    has_run = await cli.offer(proposal, document, subject, standing=standing)
     if has_run and former.doubt:
         cli.printer.print_text(former.describe_doubt())
 

@@ -45,5 +45,4 @@ async def _test(node: str, cli: Invocation) -> None:
     await cli.prepare()
     say(f"checking whether it is safe to cut the power to {node}", err=True)
     proposal, subject = await propose_fence_test(cli.context, node), node_subject(cli.backend, node)
-    message = f"interrupted: the test has no result. `vmferry status` shows whether {node} is back"
-    await cli.offer(proposal, {"node": node}, subject, left_behind=lambda _: message)
+    await cli.offer(proposal, {"node": node}, subject)

@@ -13,7 +13,6 @@ from backends.model.errors import Unknown
 from backends.model.names import is_vm_name
 from backends.model.replace import replace
 from backends.model.text import all_of
-from backends.operations.progress import Progress, Stage
 from backends.operations.states import require_node
 from backends.operations.workflows.move.in_place import InPlace, propose_in_place, rests_on
 from backends.operations.workflows.move.proposal import MoveOptions, propose_move
@@ -22,8 +21,8 @@ from tui.cli.formats.proposal import actions_document, move_document
 from tui.cli.options import Command
 from tui.cli.runner.lists import VMS, read_list
 from tui.cli.runner.options import ChangeOptions, takes_change_options
-from tui.cli.runner.run import NEXT_CLEANUP, Invocation, invoke
-from tui.cli.runner.subject import Subject, node_subject, vm_subject
+from tui.cli.runner.run import Invocation, invoke
+from tui.cli.runner.subject import Subject, arrival_words, node_subject, place_words, vm_subject
 from tui.cli.session import Session
 
 PROTECT = click.option(
@@ -56,8 +55,8 @@ def migrate(
 ) -> int:
     """Move VM to NODE, and wait until it has arrived.
 
-    vmferry shows the plan and asks for confirmation. Ctrl-C stops vmferry, but running migrations
-    continue.
+    vmferry shows the plan and asks for confirmation. After Ctrl-C, it starts nothing new, and waits
+    for running migrations. A second Ctrl-C leaves them unsupervised.
     """
     if session.is_demo and session.options.hosts:
         raise Unknown("the demo takes no HOST", fix=_SEVERAL)
@@ -73,9 +72,9 @@ async def move_vms(typed: Sequence[str], node: str, options: MoveOptions, cli: I
     if backend.cluster.node(node) is None and is_vm_name(backend.cluster, node):
         raise Unknown(f"{node!r} is a VM, not a node", fix=_SEVERAL)
     await cli.prepare()
-    subject, left_behind = vm_subject(backend, vms[0]), partial(_left_behind, vms[0], node)
+    subject = vm_subject(backend, vms[0])
     if vms[1:] or listed.tagged:
-        subject, left_behind = node_subject(backend, node, vms), partial(_left_of_queue, node)
+        subject = node_subject(backend, node, vms)
     # A tag often includes VMs that are switched off. They must not keep the others from moving.
     if off := [vm for vm in vms if vm not in named and _is_switched_off(backend.cluster, vm)]:
         require_node(backend.cluster, node)
@@ -93,7 +92,10 @@ async def move_vms(typed: Sequence[str], node: str, options: MoveOptions, cli: I
     if there:
         cli.printer.print_text(_describe_place(in_place))
     proposal = await propose_move(cli.context, moving, node, replace(options, in_place=in_place))
-    await cli.offer(proposal, move_document(proposal), subject, left_behind=left_behind)
+    standing = partial(place_words, backend, moving[0])
+    if moving[1:]:
+        standing = partial(arrival_words, backend, proposal.work.actions)
+    await cli.offer(proposal, move_document(proposal), subject, standing=standing)
 
 
 def _is_switched_off(cluster: Cluster, name: str) -> bool:
@@ -120,28 +122,3 @@ async def _stay(cli: Invocation, in_place: InPlace, subject: Subject) -> None:
 def _describe_place(in_place: InPlace) -> str:
     verb = "is" if len(in_place.vms) == 1 else "are"
     return f"{all_of(in_place.vms)} {verb} already on {in_place.node}"
-
-
-def _left_of_queue(node: str, _last: Progress) -> str:
-    return (
-        f"detached: running migrations to {node} continue, and no others will start. {NEXT_CLEANUP}"
-    )
-
-
-def _left_behind(vm: str, node: str, last: Progress) -> str:
-    stage = last.stage
-    if stage is Stage.PREPARING:
-        return f"detached before the move of {vm} was sent; `vmferry status` shows its state"
-    # Not `clear`, which would remove the site's constraints once another run has cleaned up.
-    rest = "repeat this command to clean up"
-    if stage in (Stage.CLEARING, Stage.DONE):
-        return f"detached: {vm} has arrived; {rest}"
-    if stage is Stage.MOVING:
-        return (
-            f"detached while the move of {vm} was being sent: `vmferry status` shows whether it "
-            f"is moving. When the move has ended, {rest}"
-        )
-    return (
-        f"detached: Pacemaker continues to move {vm} to {node}, unsupervised. If the migration "
-        f"fails, a protected VM stays blocked. When the move has ended, open the board or {rest}"
-    )

@@ -50,8 +50,8 @@ def move(
 ) -> int:
     """Move each VM to NODE, and wait until all of them have arrived.
 
-    vmferry shows the plan and asks for confirmation. Ctrl-C stops vmferry, but running migrations
-    continue.
+    vmferry shows the plan and asks for confirmation. After Ctrl-C, it starts nothing new, and waits
+    for running migrations. A second Ctrl-C leaves them unsupervised.
 
     Use --host or -c to select the cluster.
     """

@@ -18,11 +18,11 @@ from backends.model.reboot import Pause
 from backends.model.replace import replace
 from backends.model.text import all_of, some_of
 from backends.operations.planning.proposal import Context, Level, Remark
-from backends.operations.progress import Progress
 from backends.operations.workflows.reboot.examination import Examination, find_problems
 from backends.operations.workflows.reboot.journal import (
     GIVE_UP,
     GO_ON,
+    describe_interruption,
     describe_stays,
     find_left_off,
     find_stays,
@@ -416,21 +416,12 @@ async def _offer(cli: Invocation, proposal: RebootProposal) -> None:
 
     document = plan_document(plan) | eta_document(proposal)
     subject = _subject(backend, journal, plan.reboot.mark)
-    await cli.offer(
-        proposal,
-        document,
-        subject,
-        left_behind=partial(_left_behind, plan),
-        require_complete=require_all,
-    )
 
+    def standing() -> str:
+        words = describe_interruption(journal, backend.cluster) or subject.words()
+        return f"an update that is running continues; {words}" if plan.reboot.update else words
 
-def _left_behind(plan: RollingRebootPlan, _last: Progress) -> str:
-    running = "migrations and updates" if plan.reboot.update else "migrations"
-    return (
-        f"interrupted: everything stays as it is, and running {running} continue. "
-        f"`{GO_ON}` resumes the rolling reboot"
-    )
+    await cli.offer(proposal, document, subject, standing=standing, require_complete=require_all)
 
 
 def _subject(backend: Backend, journal: Journal, mark: str | None = None) -> Subject:

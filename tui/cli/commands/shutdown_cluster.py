@@ -27,7 +27,7 @@ from tui.cli.runner.run import Invocation, invoke
 from tui.cli.runner.subject import cluster_subject
 from tui.cli.session import Session
 
-_INTERRUPTED = f"interrupted: repeat the command to continue, or revert it with `{START_CLUSTER}`"
+_INTERRUPTED = f"repeat the command to continue, or revert it with `{START_CLUSTER}`"
 
 
 @click.command(
@@ -143,7 +143,7 @@ async def _shut_down_in_time(options: ShutdownOptions, cli: Invocation) -> None:
     document = shutdown_document(proposal)
     subject = replace(cluster, state=state)
     # This gives no advice, because the signal may come from a run that powers this node off.
-    await cli.offer(proposal, document, subject, left_behind=lambda _: f"interrupted: {outcome}")
+    await cli.offer(proposal, document, subject, standing=partial(str, outcome))
 
 
 async def _shut_down(options: ShutdownOptions, cli: Invocation) -> None:
@@ -152,6 +152,6 @@ async def _shut_down(options: ShutdownOptions, cli: Invocation) -> None:
     proposal = await rehearse(await propose_shutdown(cli.context, options), cli.given)
     document = shutdown_document(proposal)
     subject = cluster_subject(cli.backend)
-    await cli.offer(proposal, document, subject, left_behind=lambda _: _INTERRUPTED)
+    await cli.offer(proposal, document, subject, standing=lambda: _INTERRUPTED)
     if cli.given.dry_run:
         require_success(proposal.plan)

@@ -22,7 +22,7 @@ from tui.cli.runner.run import Invocation, invoke
 from tui.cli.runner.subject import cluster_subject
 from tui.cli.session import Session
 
-_INTERRUPTED = "interrupted: repeat the command to continue"
+_INTERRUPTED = "repeat the command to continue"
 
 
 @click.command(
@@ -105,7 +105,7 @@ async def _start(options: StartOptions, cli: Invocation) -> None:
     proposal = await propose_start(cli.context, options)
     starts = [{"vm": vm, "node": node} for vm, node in proposal.plan.homes.items()]
     document = {"nodes": proposal.plan.nodes, "starts": starts}
-    await cli.offer(proposal, document, subject, left_behind=lambda _: _INTERRUPTED)
+    await cli.offer(proposal, document, subject, standing=lambda: _INTERRUPTED)
 
 
 async def _why_needless(backend: Backend, options: StartOptions) -> str | None:

@@ -82,6 +82,14 @@ class ProgressPrinter:
         self._release_rows()
         write_or_discard(lambda: say(text, err=True), STDERR)
 
+    def print_notice(self, text: str) -> None:
+        """Print a line in place of the rows that are redrawn, and of the terminal's `^C`."""
+        if self._checklist is None and self._region.redraws:
+            self._rows = {}
+            self._region.draw((), [Cell(text)])
+        else:
+            self.print_text(text)
+
     def _release_rows(self) -> None:
         self._rows = {}
         self._region.release()

@@ -1,9 +1,10 @@
-"""Finishes what earlier runs left unfinished, and what a command has under way at a hang-up."""
+"""Finishes what earlier runs left unfinished, and what an interrupted command has under way."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
@@ -12,12 +13,20 @@ from backends.journal.intents import MoveIntent, RescueIntent, SupervisionIntent
 from backends.journal.store import Journal, JournalEntry
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
+from backends.operations.progress import ProgressCallback, RunWorkflow
 from backends.operations.resume import describe, find_interrupted, resume
 from backends.operations.workflows.fixes.deferred import waiting
 from tui.cli.runner.consent import ask, can_ask
 from tui.cli.runner.progress import ProgressPrinter
-from tui.cli.signals import INTERRUPTION
-from tui.cli.unattended import SUPERVISING, finish_under_way
+from tui.cli.unattended import WindDown
+
+
+class Interrupted(asyncio.CancelledError):
+    """A workflow was cancelled. `remains`: the lines that say what it leaves behind."""
+
+    def __init__(self, remains: Sequence[str]) -> None:
+        super().__init__()
+        self.remains = remains
 
 
 async def finish_interrupted(
@@ -107,40 +116,52 @@ async def finish_entry(backend: Backend, entry: JournalEntry, printer: ProgressP
     journal = Journal(entry.path.parent)
     unfinished = journal.unfinished(backend.cluster)
     of_other_runs = {path for path, intent in unfinished if intent.run != entry.intent.run}
+    workflow = partial(resume, backend, entry)
     try:
-        await printer.follow(partial(resume, backend, entry))
+        await printer.follow(
+            partial(see_through, workflow, backend, journal, printer, of_other_runs)
+        )
     except VmferryError as error:
         printer.print_text(f"that failed; {error}")
         if error.ending:
             printer.print_text(error.ending)
-    except asyncio.CancelledError:
-        if not await finish_after_hang_up(backend, journal, printer, of_other_runs):
-            printer.print_text(
-                "detached: that operation stays unfinished until you next run vmferry"
-            )
+    except Interrupted as interrupted:
+        for line in interrupted.remains or ["interrupted: that operation has ended"]:
+            printer.print_notice(line)
         raise
 
 
-async def finish_after_hang_up(
-    backend: Backend, journal: Journal, printer: ProgressPrinter, spared: Collection[Path]
-) -> bool:
-    """If a hang-up has cancelled the command, see its migrations to their end. Return whether
-    there are results, and they have been printed.
+async def see_through(
+    workflow: RunWorkflow,
+    backend: Backend,
+    journal: Journal,
+    printer: ProgressPrinter,
+    spared: Collection[Path],
+    report: ProgressCallback,
+) -> None:
+    """Run a workflow. If this is cancelled, see its migrations to their end, and then raise
+    `Interrupted`. A second cancellation ends that wait.
 
     `spared`: the journal entries of other runs, which the operator has not agreed to finish.
     """
-    interruption = INTERRUPTION.get()
-    if interruption is None or not interruption.may_wait:
-        return False
-    printer.print_text(SUPERVISING)
-    interruption.is_waiting = True
+    command = asyncio.current_task()
+    assert command is not None
+    operation = asyncio.ensure_future(workflow(report))
     try:
-        # In a task that was cancelled, Python 3.11.2 turns each timeout into a cancellation.
-        results = await asyncio.create_task(finish_under_way(backend, journal, spared))
-    except asyncio.CancelledError:  # Ctrl-C or SIGTERM
-        return False
-    finally:
-        interruption.is_waiting = False
-    for line in results:
-        printer.print_text(line)
-    return bool(results)
+        await asyncio.wait([operation])
+    except asyncio.CancelledError:
+        operation.cancel()
+    else:
+        if not operation.cancelled():
+            return operation.result()
+
+    wind_down = WindDown(backend, journal, asyncio.Event(), printer.print_notice, report, spared)
+    ending = asyncio.create_task(wind_down.run([operation]))
+    while not ending.done():
+        if command.cancelling() != 1:  # With none, the workflow has cancelled itself.
+            wind_down.must_leave.set()
+        with suppress(asyncio.CancelledError):
+            await asyncio.wait([ending])
+    if not operation.cancelled() and (error := operation.exception()):
+        raise error  # It has failed just before it was cancelled.
+    raise Interrupted(ending.result())

@@ -23,22 +23,18 @@ from backends.model.errors import (
 from backends.model.replace import replace
 from backends.operations.execution import require_possible, run_proposal
 from backends.operations.planning.proposal import AnyProposal, Context
-from backends.operations.progress import Progress, ProgressCallback, RunWorkflow
+from backends.operations.progress import ProgressCallback, RunWorkflow
 from tui.cli.config import Target
 from tui.cli.context import run
 from tui.cli.formats.proposal import proposal_document, show_proposal
 from tui.cli.runner.consent import first_choice, obtain_consent
 from tui.cli.runner.options import ChangeOptions
 from tui.cli.runner.progress import ProgressPrinter
-from tui.cli.runner.resume import finish_after_hang_up, finish_interrupted
+from tui.cli.runner.resume import Interrupted, finish_interrupted, see_through
 from tui.cli.runner.subject import Subject
 from tui.cli.session import Session
 
 _CONNECT_EVERY_S = 5.0
-_NEXT_TIME = "the next time you open the board or run a command that changes this cluster"
-NEXT_START = f"vmferry will finish this {_NEXT_TIME}"
-NEXT_CLEANUP = f"vmferry will clean up {_NEXT_TIME}"
-QUEUE_DETACHED = f"detached: running migrations continue, and no others will start. {NEXT_CLEANUP}"
 
 
 class Invocation(Struct, frozen=True):
@@ -77,13 +73,14 @@ class Invocation(Struct, frozen=True):
         document: Mapping[str, object],
         subject: Subject,
         *,
-        left_behind: Callable[[Progress], str] = lambda _: f"interrupted: {NEXT_START}",
+        standing: Callable[[], str] | None = None,
         require_complete: Callable[[], None] = lambda: None,
     ) -> bool:
         """Show the proposal, ask, and carry it out. Returns `False` after a dry run.
 
-        `document`: the command's own JSON fields. `left_behind`: the message after Ctrl-C.
-        `require_complete` raises if, as confirmed, less was done than exit code 0 promises.
+        `document`: the command's own JSON fields. `standing` says how far it has come after Ctrl-C,
+        if the words of `subject` do not. `require_complete` raises if, as confirmed, less was done
+        than exit code 0 promises.
         """
         shown = first_choice(proposal, self.given)
         show_proposal(
@@ -104,19 +101,17 @@ class Invocation(Struct, frozen=True):
             require_possible(shown)
             return False
 
+        backend, journal = self.backend, self.context.journal
+
         async def workflow(report: ProgressCallback) -> None:
             confirmed = await obtain_consent(proposal, self.given)
+            operation = partial(run_proposal, confirmed, confirmed.stakes.full_consent)
+            earlier = {path for path, _ in journal.unfinished(backend.cluster)}
             with self.printer.showing(confirmed):
-                await run_proposal(confirmed, confirmed.stakes.full_consent, report)
+                await see_through(operation, backend, journal, self.printer, earlier, report)
             require_complete()
 
-        def interrupted(last: Progress | None) -> str:
-            return left_behind(last) if last else "interrupted: nothing was changed"
-
-        journal = self.context.journal
-        earlier = {path for path, _ in journal.unfinished(self.backend.cluster)}
-        finish = partial(finish_after_hang_up, self.backend, journal, self.printer, earlier)
-        await run_workflow(self.printer, subject, workflow, interrupted, finish)
+        await run_workflow(self.printer, subject, workflow, standing or subject.words)
         return True
 
 
@@ -169,7 +164,7 @@ def invoke(
         finally:
             await context.backend.close()
 
-    run(connected())
+    run(connected(), changes_cluster=True)
     return 0
 
 
@@ -187,17 +182,11 @@ async def _open(backend: Backend, printer: ProgressPrinter, wait_s: float) -> No
 
 
 async def run_workflow(
-    printer: ProgressPrinter,
-    subject: Subject,
-    workflow: RunWorkflow,
-    interrupted: Callable[[Progress | None], str],
-    finish: Callable[[], Awaitable[bool]] | None = None,
+    printer: ProgressPrinter, subject: Subject, workflow: RunWorkflow, standing: Callable[[], str]
 ) -> None:
     """Run a workflow, which begins with its question for confirmation, and report how it ended.
 
-    `interrupted` returns the message for an operator who cancels it. Its argument is the last
-    report, or `None` if nothing had been sent. `finish` comes before that, and returns whether it
-    has outdated the message. Raises what the workflow raises.
+    `standing` says how far a cancelled workflow has come. Raises what the workflow raises.
     """
     printer.last = None
     try:
@@ -207,9 +196,15 @@ async def run_workflow(
         if printer.last is not None and not isinstance(error, WorkflowFailed):
             printer.print_text(subject.words())
         raise
-    except asyncio.CancelledError:
-        has_gone_on = printer.last is not None and finish is not None and await finish()
+    except asyncio.CancelledError as cancelled:
         printer.print_json("interrupted", {**subject.name, **subject.state()})
-        printer.print_text(subject.words() if has_gone_on else interrupted(printer.last))
+        for line in cancelled.remains if isinstance(cancelled, Interrupted) else ():
+            printer.print_notice(line)
+        printer.print_notice(f"interrupted: {_describe_standing(printer, standing)}")
         raise
     printer.print_json("done", {**subject.name, **subject.state()})
+
+
+def _describe_standing(printer: ProgressPrinter, standing: Callable[[], str]) -> str:
+    """Say how far a cancelled workflow has come. Each command is reported before it is sent."""
+    return "nothing was changed" if printer.last is None else standing()

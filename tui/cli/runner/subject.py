@@ -7,9 +7,11 @@ from collections.abc import Callable, Mapping, Sequence
 from msgspec import Struct
 
 from backends.analysis.health.lifting import advise_on_move_constraint
-from backends.analysis.states import node_state_text, state_text
+from backends.analysis.states import node_state_text, standing_text, state_text
 from backends.backend import Backend
 from backends.model.cluster import VM
+from backends.model.plan import Action, ActionKind
+from backends.model.text import some_of
 
 
 class Subject(Struct, frozen=True):
@@ -81,6 +83,27 @@ def state_words(backend: Backend, vm_id: str) -> str:
         still = f"; cli-prefer-{vm_id} is still set, so run `{removal}` once {vm_id} has settled"
     kept = "; it is in maintenance mode, which `vmferry abort` ends" if vm.own_maintenance else ""
     return f"{vm_id} {state_text(vm)}{where}{still}{kept}"
+
+
+def place_words(backend: Backend, vm_id: str) -> str:
+    """The current state and node of the VM as text."""
+    vm = _current_vm(backend, vm_id)
+    return standing_text(vm) if vm else f"it is not known where {vm_id} is now"
+
+
+def arrival_words(backend: Backend, actions: Sequence[Action]) -> str:
+    """Say which of the VMs that these actions move have not reached their targets."""
+    moves = (each for each in actions if each.kind in (ActionKind.MIGRATE, ActionKind.MOVE))
+    targets = {each.resource: each.target for each in moves}
+    cluster = backend.cluster
+    if cluster.stale_pacemaker() is not None:
+        return "it is not known where the VMs are now"
+    vms = filter(None, map(cluster.vm, targets))
+    away = [vm.id for vm in vms if vm.node != targets[vm.id] or cluster.migration(vm.id)]
+    if not away:
+        return "all VMs have arrived"
+    has = "has" if len(away) == 1 else "have"
+    return f"{some_of(away)} {has} not arrived; repeat the command to continue"
 
 
 def _current_vm(backend: Backend, vm_id: str) -> VM | None:

@@ -19,7 +19,7 @@ from backends.model.errors import MigrationAborted, Refused, VmferryError, Workf
 from backends.model.replace import replace
 from backends.model.text import some_of, with_reason
 from backends.operations.outcome import AbortCause
-from backends.operations.progress import note
+from backends.operations.progress import Stage, note
 from backends.operations.sending.run import Run
 from backends.operations.states import is_busy
 from backends.operations.supervising.hazards import read_transition_inputs
@@ -34,7 +34,9 @@ from backends.operations.workflows.move.run import (
 )
 
 RECALLED_WITHIN_S = 30.0
-"""How long an operation that is cancelled tries to recall its waiting moves."""
+"""How long a vmferry that is told to leave at once still tries to recall its waiting moves."""
+ARRIVES_WITHIN_S = 3.0
+"""For how long a write that was interrupted on its way may still reach the CIB."""
 _STALLED_AFTER_S = 15.0
 """An idle cluster that has not begun a waiting migration by then will not."""
 _RECALLED = "called off before it began"
@@ -101,15 +103,17 @@ class SentMoves:
         self._held: list[str] = []
         """The VMs that the recall puts into maintenance mode."""
         self._recalling: asyncio.Task[None] | None = None
+        """The recall that is under way."""
 
     @asynccontextmanager
     async def recalling_if_cancelled(self) -> AsyncIterator[None]:
         """Withdraw the moves that have not begun if the enclosed block is cancelled, as by Ctrl-C,
-        since nobody would supervise their migrations. A second Ctrl-C cuts that short."""
+        since nobody may be there to supervise their migrations. A second cancellation would split
+        the withdrawal, so the front ends cancel once, and wait."""
         try:
             yield
         except asyncio.CancelledError:
-            if self._waiting:
+            if self._waiting or self._recalling is not None:
                 await self._recall_before_leaving()
             raise
         finally:
@@ -124,6 +128,7 @@ class SentMoves:
         if self._waiting:
             self._recalling = asyncio.create_task(self._recall())
             await asyncio.shield(self._recalling)
+            self._recalling = None
             # Following a VM that is still held finishes its guard.
             unfollowed = set(self._moves).difference(self._followers, self._recalled)
             self._start_following(sorted(unfollowed))
@@ -271,22 +276,26 @@ class SentMoves:
                 self._runs[vm].entry.close(_RECALLED, End.NOT_MOVED)
 
     async def _recall_before_leaving(self) -> None:
-        """Withdraw the moves that have not begun when the operation is cancelled, within a time
-        limit. Let begun migrations go on, and report what could not be withdrawn."""
-        tell = self._run.report
-        moves = [self._moves[vm] for vm in self._waiting]
-        self._run = replace(self._run, report=lambda _: None)  # The terminal may be gone.
-        try:
-            with suppress(VmferryError, TimeoutError):
-                async with asyncio.timeout(RECALLED_WITHIN_S):
-                    await (self._recalling or self._recall())
-                    begun = [vm for vm in self._held if vm not in self._recalled]
-                    run = self._join_runs(begun).allowing(())
-                    await recall.release_begun(run, [self._moves[vm] for vm in begun])
-        finally:
-            for vm, text in recall.describe_unrecalled(self._run.cluster, moves):
-                with suppress(OSError):
-                    tell(note(vm, text))
+        """Withdraw the moves that have not begun when the operation is cancelled, and let begun
+        migrations go on. The journal has whatever could not be withdrawn."""
+        self._run = replace(self._run, report=lambda _: None)  # The screen may be gone.
+        # In a task that was cancelled, Python 3.11.2 turns each timeout into a cancellation.
+        with suppress(VmferryError):
+            await asyncio.create_task(self._recall_and_release())
+
+    async def _recall_and_release(self) -> None:
+        """Complete a recall, and end the maintenance mode of the VMs that were faster."""
+        was_sent = any(each.stage == Stage.MOVING for each in self._run.entry.notes)
+        if was_sent and not self._followers and self._recalling is None:
+            await self._run.until(self._shows_write, within_s=ARRIVES_WITHIN_S)
+        await (self._recalling or self._recall())
+        begun = [vm for vm in self._held if vm not in self._recalled]
+        run = self._join_runs(begun).allowing(())
+        await recall.release_begun(run, [self._moves[vm] for vm in begun])
+
+    def _shows_write(self, cluster: Cluster) -> bool:
+        """Return whether the write with the waiting moves has reached the CIB."""
+        return any(recall.needs_hold(cluster, self._moves[vm]) for vm in self._waiting)
 
     async def _withdraw(self, vms: Sequence[str]) -> None:
         """Remove the location constraints of these waiting moves, under temporary maintenance mode.

@@ -8,7 +8,7 @@ all, that is the first step of a guard.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Sequence
 
 from backends.analysis.constraints import clearing_own, restoring_bans
 from backends.analysis.hosts import why_no_libvirt
@@ -178,14 +178,3 @@ async def release_begun(run: Run, moves: Sequence[MoveIntent]) -> None:
 
     if holds:
         await run.after_copy(lambda _: ends, Stage.RELEASING, check=require_harmless)
-
-
-def describe_unrecalled(cluster: Cluster, moves: Sequence[MoveIntent]) -> Iterator[tuple[str, str]]:
-    """Yield each VM whose move was not fully withdrawn, with a warning that it stays in maintenance
-    mode or will still migrate."""
-    for move in moves:
-        vm = cluster.vm(move.vm)
-        if vm is not None and vm.own_maintenance == resource_commands.HELD:
-            yield vm.id, f"{vm.id} stays in maintenance mode until you run `vmferry abort {vm.id}`"
-        elif vm is not None and _is_waiting(vm, move) and not has_begun(cluster, move):
-            yield vm.id, f"the move of {vm.id} was not cancelled, so Pacemaker will still move it"

@@ -105,6 +105,16 @@ def find_left_off(journal: Journal, cluster: Cluster) -> tuple[str, ...]:
     return ()
 
 
+def describe_interruption(journal: Journal, cluster: Cluster) -> str | None:
+    """Say which guests an interrupted rolling reboot leaves off, and how to resume it. `None` if
+    there is none."""
+    if find_unfinished_reboot(journal, cluster) is None or is_running(journal, cluster):
+        return None
+    advice = f"`{GO_ON}` resumes the rolling reboot"
+    off = find_left_off(journal, cluster)
+    return f"{name_with_verb(off)} still OFF; {advice}" if off else advice
+
+
 def find_start_steps(journal: Journal, cluster: Cluster, name: str) -> tuple[ChangeStep, ...]:
     """Return the steps that revert the stop of this resource, from the journal if it has them."""
     for intent in journal.finished(cluster):
