@@ -14,11 +14,12 @@ The bans have the ids that `crm_resource --clear` removes. They differ from thos
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import datetime
 
 from lxml import etree
 
+from backends.analysis.moves.ties import merge_ties
 from backends.model.cluster import Constraint, SitePreference
 from backends.model.commands.constraint_commands import ban_id
 from backends.model.meaning import Verb
@@ -26,15 +27,19 @@ from backends.model.plan import Command
 from backends.model.record import Record, format_date
 from backends.model.replace import replace
 from backends.model.text import all_of
+from backends.pacemaker.cib.dependencies import colocation_pairs, read_ties
 from backends.pacemaker.cib.locations import (
     expiry_of,
     is_cli_constraint,
     members_of,
     node_of,
+    permanent_bans,
     read_restrictions,
 )
 from backends.pacemaker.config.nvpairs import INFINITY, score_of
+from backends.pacemaker.config.options import allows_migration
 from backends.pacemaker.config.resolver import ResolvedConfig
+from backends.pacemaker.xml import truth
 
 _LOCATIONS = "configuration/constraints/rsc_location"
 _CHANGE_PREFERENCE = (Verb.MOVE, Verb.CLEAR, Verb.SET_CONSTRAINT)
@@ -82,6 +87,7 @@ def find_rivals(root: etree._Element, vms: Collection[str]) -> dict[str, tuple[s
     preferences = read_site_preferences(configured)
     restrictions = read_restrictions(configured, members_of(root), vms)
     in_force = {each.id for each in restrictions if each.banned}
+    in_force -= {each.get("id", "") for each in list_move_bans(root)}  # The move replaces them.
     rivals = {}
     for vm in vms:
         nodes = dict.fromkeys(each.node for each in preferences.get(vm, ()))
@@ -133,7 +139,7 @@ def update_move_bans(
     root: etree._Element, command: Command, until: datetime | None = None
 ) -> list[str]:
     """Make the changes to the bans of moves that belong to this edit, and return them in words. A
-    move sets its bans, with `until` as their end date."""
+    move sets its bans, with `until` as their end date unless that could restart a guest."""
     if command.edit is None:
         return []
     targets = dict(zip(command.edit.moves, command.edit.targets, strict=False))
@@ -180,11 +186,52 @@ def _set_move_bans(
     for vm, rivals in find_rivals(root, targets).items():
         nodes = [node for node in rivals if node != targets[vm]]
         constraints = root.findall("configuration/constraints")[0]
+        is_dated = until and nodes and not _could_restart_guest(root, vm, {*nodes, targets[vm]})
         for node in nodes:
             name = ban_id(vm, node)
             for expired in [each for each in constraints if each.get("id") == name]:
                 constraints.remove(expired)
-            constraints.append(make_ban(name, vm, node, until))
+            constraints.append(make_ban(name, vm, node, until if is_dated else None))
         if nodes:
             purposes.append(f"ban {vm} from {all_of(nodes)} for this move")
     return purposes
+
+
+def _could_restart_guest(root: etree._Element, vm: str, ends: Collection[str]) -> bool:
+    """Whether the end of the VM's bans could restart a guest. `ends`: the target and the preferred
+    nodes, whose scores are then equal. From any other node, Pacemaker would move the VM away.
+
+    Such a VM can fail over to that other node, so its bans need no date.
+    """
+    configured, members = ResolvedConfig(root), members_of(root)
+    ties = merge_ties(read_ties(root, members), members)
+    moved = next((tie for tie in ties if vm in tie), (vm,))
+    primitives = (each for each in configured.primitives() if each.id in moved)
+    if all(allows_migration(each.meta()) for each in primitives):
+        return False
+
+    needed = {*moved}
+    for rule in root.iterfind("configuration/constraints/rsc_colocation"):
+        is_mandatory = (score_of(rule.get("score")) or 0) >= INFINITY
+        for dependent, other in colocation_pairs(rule) if is_mandatory else ():
+            if vm in members.get(dependent.id, ()):
+                needed.update(members.get(other.id, ()))
+    closed = {*ends}
+    permanent = permanent_bans(configured, members)
+    for name in needed:
+        closed.update(permanent.get(name, ()))
+    for restriction in read_restrictions(configured, members, needed):
+        closed.update(restriction.banned)
+    return any(node not in closed for node in _list_available_nodes(configured))
+
+
+def _list_available_nodes(configured: ResolvedConfig) -> Iterator[str]:
+    """Yield the nodes that are members of the cluster, and not in standby."""
+    for state in configured.root.iterfind("status/node_state"):
+        name = state.get("uname", "")
+        node = configured.nodes.get(name)
+        if node is None or node.attributes.get("#kind") == "container":
+            continue
+        is_member = state.get("in_ccm", "0") not in ("0", "false")
+        if is_member and truth(node.attributes.get("standby")) is not True:
+            yield name

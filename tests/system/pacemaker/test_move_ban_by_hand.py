@@ -3,7 +3,9 @@
 import os
 import re
 import subprocess
+from datetime import UTC, datetime
 
+import pytest
 from lxml import etree
 
 from backends.pacemaker.cib.move_bans import make_ban
@@ -17,8 +19,9 @@ OTHERS = (
 )
 
 
-def test_the_manual_removes_only_the_ban_of_the_move(tmp_path):
-    bans = [make_ban(f"cli-ban-{name}-on-alpha", name, "alpha") for name in ("web", "db")]
+@pytest.mark.parametrize("until", [None, datetime(2090, 1, 1, tzinfo=UTC)])
+def test_the_manual_removes_only_the_ban_of_the_move(tmp_path, until):
+    bans = [make_ban(f"cli-ban-{name}-on-alpha", name, "alpha", until) for name in ("web", "db")]
     constraints = OTHERS + "".join(etree.tostring(ban, encoding="unicode") for ban in bans)
     path = tmp_path / "cib.xml"
     path.write_bytes(cib(vm("web") + vm("db"), constraints=constraints))
