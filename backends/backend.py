@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Self
 from backends.aio.latest import Latest
 from backends.aio.limits import stretch
 from backends.aio.race import cancel
+from backends.analysis.constraints import add_left_bans
 from backends.analysis.hosts import find_slow_nodes
 from backends.analysis.moves.batches import lifts_ban
 from backends.analysis.moves.risks import also_stopped, possible_failures
@@ -88,6 +89,11 @@ class Console(ABC):
         """Type something. Raises `Refused` if vmferry was started read-only."""
 
 
+class _States(Latest[Cluster]):
+    def publish(self, value: Cluster) -> None:
+        super().publish(add_left_bans(value))
+
+
 class Backend(ABC):
     """One cluster: enter the context to connect, leave it to disconnect. Neither changes the
     cluster."""
@@ -110,7 +116,7 @@ class Backend(ABC):
         """Whether it does so even if that CIB has no marks of a shutdown."""
         self.power_switches: PowerSwitches | None = None
         """Only the demo has them."""
-        self._states: Latest[Cluster] = Latest()
+        self._states = _States()
 
     async def __aenter__(self) -> Self:
         await self.open()
@@ -343,6 +349,10 @@ class Backend(ABC):
             raise RuntimeError("the backend is not open")
         return cluster
 
+    def read_clock(self) -> float:
+        """Return the time by the cluster's clock, in epoch seconds."""
+        return self.cluster.taken_at
+
     def limit_s(self, usual_s: float) -> float:
         """A time limit for this cluster: longer than usual if a node is slow."""
         return stretch(usual_s)
@@ -369,7 +379,9 @@ class Backend(ABC):
             replace(each, life=Life.UNKNOWN) if each.life is Life.NOT_ASKED else each
             for each in self.cluster.records
         )
-        return replace(self.cluster, nodes=nodes, records=records, awaits_names=False)
+        return add_left_bans(
+            replace(self.cluster, nodes=nodes, records=records, awaits_names=False)
+        )
 
     async def with_domains(self) -> Cluster:
         """The state once the names of the VMs' domains and the signs of life of other operations

@@ -46,8 +46,7 @@ def _why_kept_from(vm: VM, node: str) -> str | None:
         return None
     if any(op.node == node and op.rc == NOT_INSTALLED_RC for op in vm.history):
         return "its agent is not installed there"
-    bans = (c for c in vm.constraints if c.kind is ConstraintKind.BAN and c not in vm.move_bans)
-    never = [c for c in bans if c.expires is None and _was_never_on(vm, c.node or "")]
+    never = [c for c in list_own_bans(vm) if c.expires is None and _was_never_on(vm, c.node or "")]
     several = "the VM is banned from several nodes, and a move leaves at most one ban"
     return several if len(never) > 1 else None
 
@@ -84,29 +83,54 @@ def still_moved(cluster: Cluster) -> frozenset[str]:
     return frozenset(r.resource for r in cluster.records if r.prefers and is_under_way(cluster, r))
 
 
-def with_left_bans(cluster: Cluster, vm: VM) -> VM:
-    """Return the VM with the bans of a move among its constraints, unless that move is under way.
-    Nobody is going to lift them, so they matter as much as anybody else's."""
-    if not vm.move_bans:
-        return vm
-    moves = [each for each in cluster.records if each.resource == vm.id and each.bans]
-    if any(is_under_way(cluster, each) for each in moves):
-        return vm
-    if not moves and cluster.migration(vm.id) is not None:
-        return vm  # A move that needs no safeguard has no record, so only its migration tells.
-    return replace(vm, constraints=tuple(dict.fromkeys((*vm.constraints, *vm.move_bans))))
+def add_left_bans(cluster: Cluster) -> Cluster:
+    """Return the state in which each VM has the bans of a move among its constraints, unless that
+    move is under way. Nobody is going to lift them, so they matter as much as anybody else's until
+    they expire. A backend does this to every state that it publishes."""
+    bans = [ban for vm in cluster.vms if vm.move_bans for ban in vm.move_bans]
+    if not bans:
+        return cluster
+    vms = tuple(_with_left_bans(cluster, vm) if vm.move_bans else vm for vm in cluster.vms)
+    expired = {ban.id for ban in bans if not is_in_force(cluster, ban)}
+    records = tuple(
+        replace(record, bans=tuple(name for name in record.bans if name not in expired))
+        for record in cluster.records
+    )
+    return replace(cluster, vms=vms, records=records)
+
+
+def _with_left_bans(cluster: Cluster, vm: VM) -> VM:
+    constraints = [each for each in vm.constraints if each not in vm.move_bans]
+    has_preference = any(each.kind is ConstraintKind.PREFER for each in constraints)
+    if not (has_preference and _is_being_moved(cluster, vm)):
+        constraints += [ban for ban in vm.move_bans if is_in_force(cluster, ban)]
+    return replace(vm, constraints=tuple(constraints))
+
+
+def _is_being_moved(cluster: Cluster, vm: VM) -> bool:
+    """Whether the move that has set the VM's bans is under way."""
+    if moves := [each for each in cluster.records if each.resource == vm.id and each.bans]:
+        return any(is_under_way(cluster, each) for each in moves)
+    # A move that needs no safeguard has no record, so only its migration tells.
+    return cluster.migration(vm.id) is not None
 
 
 def list_shown_vms(cluster: Cluster) -> tuple[VM, ...]:
-    """Return the VMs with all their constraints, except those of moves that are under way."""
+    """Return the VMs without the preferences of moves that are under way."""
     moved = still_moved(cluster)
     shown = []
     for vm in cluster.vms:
         if vm.id in moved:
             bans = tuple(each for each in vm.constraints if each.kind is ConstraintKind.BAN)
             vm = replace(vm, constraints=bans)
-        shown.append(with_left_bans(cluster, vm))
+        shown.append(vm)
     return tuple(shown)
+
+
+def list_own_bans(vm: VM) -> list[Constraint]:
+    """Return the VM's bans, without those that a move has left. The next move lifts these in any
+    case, and nothing may put them back."""
+    return [c for c in vm.constraints if c.kind is ConstraintKind.BAN and c not in vm.move_bans]
 
 
 def deliberate_bans(vm: VM) -> dict[str, Constraint]:
@@ -119,12 +143,12 @@ def deliberate_bans(vm: VM) -> dict[str, Constraint]:
 
 
 def list_bans(vm: VM, node: str) -> list[Constraint]:
-    """Return the VM's bans from this node, including one that has expired."""
-    return [c for c in vm.constraints if c.kind is ConstraintKind.BAN and c.node == node]
+    """Return the VM's own bans from this node, including one that has expired."""
+    return [each for each in list_own_bans(vm) if each.node == node]
 
 
 def find_ban(cluster: Cluster, vm: VM, node: str) -> Constraint | None:
-    """Return the VM's ban from this node, unless it has none or that has expired."""
+    """Return the VM's own ban from this node, unless it has none or that has expired."""
     return next((each for each in list_bans(vm, node) if is_in_force(cluster, each)), None)
 
 
@@ -193,9 +217,8 @@ def ids_kept_by_moves(
     scheduler has to take them into account."""
     kept = set()
     for vm in filter(None, map(cluster.vm, vms)):
-        for each in vm.constraints:
-            is_lifted = each.node in targets and not why_on_purpose(vm, each)
-            if each.kind is ConstraintKind.BAN and not is_lifted:
+        for each in list_own_bans(vm):
+            if each.node not in targets or why_on_purpose(vm, each):
                 kept.add(each.id)
     return frozenset(kept)
 

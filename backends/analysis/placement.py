@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from backends.analysis.constraints import is_in_force, with_left_bans
+from backends.analysis.constraints import is_in_force
 from backends.analysis.health.sightings import advise_on_sighting, describe_sighting
 from backends.analysis.hosts import needs_libvirt, why_cannot_host, why_no_libvirt
 from backends.analysis.pauses import UNNOTICED, advise_on_pause
@@ -119,7 +119,7 @@ def _place(cluster: Cluster, vm: VM, node: Node, scores: Mapping[str, int] | Non
     closed = why_no_vm_starts(node.state)
     reasons = [closed] if closed is not None else []
     reasons += [each.reason for each in vm.obstacles if each.node == node.name]
-    for constraint in (*with_left_bans(cluster, vm).constraints, *vm.group_constraints):
+    for constraint in (*vm.constraints, *vm.group_constraints):
         if constraint.node == node.name and is_in_force(cluster, constraint):
             verb = "bans it from" if constraint.kind is ConstraintKind.BAN else "pins it to"
             said = f"{constraint.id} {verb} this node"

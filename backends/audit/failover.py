@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
 
-from backends.analysis.constraints import list_bans_in_force, with_left_bans
+from backends.analysis.constraints import list_bans_in_force
 from backends.audit.storage import (
     Disks,
     describe_fault,
@@ -80,7 +80,7 @@ def with_findings_of(cluster: Cluster, audit: Audit, report: Report, vms: Collec
 
 
 def _find_banned_nodes(cluster: Cluster, vm: VM) -> set[str | None]:
-    return {ban.node for ban in list_bans_in_force(cluster, with_left_bans(cluster, vm))}
+    return {ban.node for ban in list_bans_in_force(cluster, vm)}
 
 
 def _warn_of_leases(audit: Audit, report: Report) -> Iterator[str]:

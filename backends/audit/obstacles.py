@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
-from backends.analysis.constraints import list_bans_in_force, with_left_bans
+from backends.analysis.constraints import list_bans_in_force
 from backends.analysis.states import why_no_vm_starts
 from backends.model.audit import NO_LOSS, Barrier, Loss, LossReport
 from backends.model.cluster import Cluster, NodeKind
@@ -54,7 +54,7 @@ class Configured(Struct, frozen=True):
             if (closed := why_no_vm_starts(node.state)) is not None:
                 yield Barrier(node.name, closed)
                 continue
-            for ban in list_bans_in_force(cluster, with_left_bans(cluster, vm)):
+            for ban in list_bans_in_force(cluster, vm):
                 if ban.node == node.name and ban.id in self.constraints:
                     yield Barrier(node.name, f"{ban.id} bans it from that node", ban.id)
             reasons = dict.fromkeys(each.reason for each in told if each.node == node.name)

@@ -355,8 +355,8 @@ class VM(msgspec.Struct, frozen=True):
     site_preferences: tuple[SitePreference, ...] = ()
     """A move to another node has to ban it from these nodes."""
     move_bans: tuple[Constraint, ...] = ()
-    """Such bans. An operation lifts them with its `cli-prefer` constraint, so they are among
-    `constraints` only if somebody has removed that. To show a VM, use `with_left_bans`."""
+    """Such bans. An operation lifts them with its `cli-prefer` constraint, so they are also
+    among `constraints` only if their move is no longer under way, and they have not expired."""
     pause_reason: PauseReason | None = None
     """Set only while its state is `PAUSED`."""
     ran_before_pause: bool = False

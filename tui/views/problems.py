@@ -6,7 +6,6 @@ from collections.abc import Iterator
 
 from textual.content import Content
 
-from backends.analysis.constraints import with_left_bans
 from backends.analysis.health.causes import Errors
 from backends.analysis.health.problems import Grade, Health, Problem, ProblemKind
 from backends.analysis.health.text import casualty_text, headline, moment_of, step_text, unnamed
@@ -103,7 +102,7 @@ def _rows(
         else:
             yield key, (_FAILURE, text, Selection(failure.node, resource=failure.resource))
     for vm in cluster.vms:
-        for constraint in with_left_bans(cluster, vm).constraints:
+        for constraint in vm.constraints:
             text = f"{vm.id}: {constraint_text(constraint)} ({constraint.id})"
             yield constraint.id, (_CONSTRAINT, text, Selection(vm.node, vm.id))
 

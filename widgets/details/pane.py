@@ -8,7 +8,7 @@ from textual.app import ComposeResult
 from textual.containers import VerticalScroll
 from textual.content import Content
 
-from backends.analysis.constraints import still_moved, with_left_bans
+from backends.analysis.constraints import still_moved
 from backends.analysis.health.problems import Assessment, ProblemKind
 from backends.analysis.moves.forecast import (
     Forecast,
@@ -266,11 +266,10 @@ def _timeout(timeout_s: float | None) -> str | None:
 def _constraints(
     cluster: Cluster, vm: VM, since: Mapping[str, float], *, in_use: bool = False
 ) -> Iterator[Content]:
-    constraints = with_left_bans(cluster, vm).constraints
-    if not constraints:
+    if not vm.constraints:
         return
     yield from heading("Constraints" if in_use else "Constraints left by moves and bans")
-    for constraint in constraints:
+    for constraint in vm.constraints:
         age = _age(since.get(constraint.id), cluster.taken_at)
         yield styled(f"{CONSTRAINT_LEFT.glyph} {constraint.id}", Tone.TEXT if in_use else Tone.WARN)
         yield styled(f"  {age}; {constraint_text(constraint)}", Tone.MUTED)

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
-from backends.analysis.constraints import list_bans_in_force, with_left_bans
+from backends.analysis.constraints import list_bans_in_force
 from backends.analysis.health.lifting import advise_on_bans
 from backends.analysis.health.problems import Suggestion
 from backends.analysis.remedies import fix_for
@@ -279,7 +279,7 @@ def _walk_up_resource(cluster: Cluster, name: str) -> Iterator[str]:
 
 def _list_bans(cluster: Cluster, vm: VM, nodes: set[str]) -> list[Constraint]:
     """List the bans of the VM and its group from these nodes that have not expired."""
-    bans = list_bans_in_force(cluster, with_left_bans(cluster, vm))
+    bans = list_bans_in_force(cluster, vm)
     return [ban for ban in bans if ban.node in nodes]
 
 

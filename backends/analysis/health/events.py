@@ -335,7 +335,7 @@ def _of_constraints(before: Cluster, after: Cluster, old: VM, new: VM) -> Iterat
     ):
         unchanged = {constraint.id for constraint in other.constraints}
         for constraint in vm.constraints:
-            if constraint.id in unchanged:
+            if constraint.id in unchanged or constraint in vm.move_bans:
                 continue
             text = f"constraint {constraint.id} was {verb}"
             is_own = is_move_constraint(constraint, having.records, lacking.records)

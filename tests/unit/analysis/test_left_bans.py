@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from backends.analysis import placement
+from backends.analysis.constraints import add_left_bans
 from backends.analysis.health.assessment import judge_health
 from backends.analysis.health.problems import Assessment, HealthInputs, Problem, ProblemKind
 from backends.audit.obstacles import read_configured
@@ -55,7 +56,8 @@ def after(
     members = tuple(Node(name=name, id=name, state=state) for name, state in states.items())
     status = replace(status, nodes=members, resources=(web,), fencing_enabled=True)
     cluster = build_cluster(status, parse_cib(write(*edits, nodes=nodes)))
-    return replace(cluster, records=tuple(replace(each, life=life) for each in cluster.records))
+    records = tuple(replace(each, life=life) for each in cluster.records)
+    return add_left_bans(replace(cluster, records=records))
 
 
 def find_problems(cluster: Cluster, kind: ProblemKind) -> list[Problem]:
@@ -108,7 +110,7 @@ def test_a_move_without_a_record_is_alive_only_while_its_vm_migrates():
         after(Life.RUNNING, KEPT_MOVE),
         Migration("web", "alpha", "bravo", Phase.COPYING),
     )
-    assert not list_views_with_ban(replace(arrived, migrations=(copy,)))
+    assert not list_views_with_ban(add_left_bans(replace(arrived, migrations=(copy,))))
     assert "status" in list_views_with_ban(arrived)
 
 
@@ -119,6 +121,7 @@ def test_the_ban_can_be_lifted_like_any_other():
 
 def test_a_report_has_no_heartbeats_and_does_not_take_the_move_for_alive():
     report = replace(after(Life.NOT_ASKED, MOVE), report=OpenReport("incident", 0.0))
+    report = add_left_bans(report)
     (left,) = find_problems(report, ProblemKind.ABANDONED)
     assert BAN in left.text and left.text.endswith("may still be running")
     assert find_problems(report, ProblemKind.CONSTRAINT)

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 
 import click
 
-from backends.analysis.constraints import with_left_bans
 from backends.analysis.health.assessment import judge_health
 from backends.analysis.health.causes import Errors
 from backends.analysis.health.leftovers import advise_on_reboot, advise_on_record, describe_record
@@ -215,8 +214,7 @@ def _show_vms(cluster: Cluster, assessment: Assessment, *, moves: bool) -> None:
         *([Cell("MOVES")] if moves else []),
         Cell("NOTES"),
     )
-    vms = (with_left_bans(cluster, vm) for vm in cluster.vms)
-    table(header, [_vm_row(vm, assessment.mobility_of(vm), moves=moves) for vm in vms])
+    table(header, [_vm_row(vm, assessment.mobility_of(vm), moves=moves) for vm in cluster.vms])
 
 
 def _vm_row(vm: VM, mobility: Mobility, *, moves: bool) -> tuple[Cell, ...]:

@@ -11,7 +11,6 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from backends.analysis.constraints import with_left_bans
 from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.analysis.states import presence
 from backends.model.cluster import (
@@ -219,7 +218,7 @@ def vm_document(cluster: Cluster, vm: VM, mobility: Mobility) -> Document:
         "vcpus": vm.vcpus,
         "memory_bytes": vm.memory_bytes,
         "cpu_percent": _number(vm.cpu_percent),
-        "constraints": list(map(constraint_document, with_left_bans(cluster, vm).constraints)),
+        "constraints": list(map(constraint_document, vm.constraints)),
     }
 
 

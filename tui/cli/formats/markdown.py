@@ -8,7 +8,6 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec import Struct
 
-from backends.analysis.constraints import with_left_bans
 from backends.analysis.health.causes import Errors, failure_text
 from backends.analysis.health.problems import Health
 from backends.analysis.health.text import details, headline
@@ -58,7 +57,7 @@ def report(material: Material) -> str:
         [f"# {plain(cluster.name or 'The cluster')}, {moment(cluster.taken_at)}"],
         _present(material),
         _nodes(cluster),
-        _vms(with_left_bans(cluster, vm) for vm in cluster.vms),
+        _vms(cluster.vms),
         _failures(material),
         ["", f"## What happened since {moment(material.since)}", ""],
         [f"- Not known: {plain(each)}" for each in material.missing],

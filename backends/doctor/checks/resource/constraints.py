@@ -16,7 +16,6 @@ from backends.analysis.constraints import (
     is_in_force,
     left_over,
     why_on_purpose,
-    with_left_bans,
 )
 from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
@@ -35,7 +34,7 @@ _EXPIRED = "that has expired, and no longer has any effect"
 
 def judge(context: CheckContext) -> Iterator[Finding]:
     for vm, _ in context.vms:
-        yield from _of_leftovers(context.cluster, with_left_bans(context.cluster, vm))
+        yield from _of_leftovers(context.cluster, vm)
         yield from _of_preference(context.cluster, vm)
         yield from _on_purpose(vm, context.targets(vm.id))
 

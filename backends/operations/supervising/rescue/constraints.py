@@ -16,6 +16,7 @@ from backends.analysis.constraints import (
     clearing_own,
     find_group_move,
     find_preference,
+    list_own_bans,
 )
 from backends.analysis.moves.outcome import is_wanted_elsewhere
 from backends.analysis.op_history import runs_on_after_failure
@@ -148,7 +149,7 @@ def list_site_constraints(cluster: Cluster, name: str) -> list[Constraint]:
     vm = require_vm(cluster, name)
     found = []
     for owner in (vm, as_group(vm)):
-        found += [each for each in owner.constraints if each.kind is ConstraintKind.BAN]
+        found += list_own_bans(owner)
         if (preference := find_preference(cluster, owner)) is not None:
             found.append(preference)
     return found

@@ -8,7 +8,7 @@ from __future__ import annotations
 import math
 from datetime import UTC, datetime
 
-from backends.analysis.constraints import is_in_force, parse_expiry, with_left_bans
+from backends.analysis.constraints import is_in_force, parse_expiry
 from backends.model.change import Change, ChangeKind, ChangeStep, ExpectedState
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
 from backends.model.commands import constraint_commands, edit_marks
@@ -54,14 +54,15 @@ def _plan_ban(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Ch
     """Plan to keep a VM from a node, or to change the lifetime of its ban there."""
     old = _find_constraints(vm, ConstraintKind.BAN, node)
     new = Constraint(constraint_commands.ban_id(vm.id, node), vm.id, node, ConstraintKind.BAN)
-    if any(is_in_force(cluster, each) for each in old):
+    is_of_move = any(each.node == node for each in vm.move_bans)
+    if is_of_move or any(is_in_force(cluster, each) for each in old):
         # Only the lifetime changes. Between two bans, the VM could return.
         end = None if lifetime_s is None else _format_expiry(cluster.taken_at + lifetime_s)
         renewal = _step_to_overwrite(replace(new, expires=end))
         return Change(
             ChangeKind.BAN,
             (renewal,),
-            (),
+            (_step_to_lift(new),) if is_of_move else (),
             vm.id,
             vm.node or "",
             lifetime_s=lifetime_s,
@@ -127,8 +128,7 @@ def _is_preferred_as_asked(request: Request, node: str) -> bool:
 def plan_lift(request: Request) -> Change | str:
     """Plan to remove the VM's ban or preference for a node, or return why not. The node may be
     omitted if there is only one such constraint."""
-    cluster, kind, node = request.cluster, request.kind, request.node
-    vm = with_left_bans(cluster, request.vm)
+    cluster, vm, kind, node = request.cluster, request.vm, request.kind, request.node
     is_ban = kind is ChangeKind.LIFT_BAN
     found = _find_constraints(vm, ConstraintKind.BAN if is_ban else ConstraintKind.PREFER, node)
     if not found:
@@ -167,6 +167,8 @@ def lasts_as_asked(request: Request, kind: ConstraintKind, node: str) -> bool:
     """Return whether the VM already has this ban or preference for the node, with about the
     requested lifetime."""
     for each in _find_constraints(request.vm, kind, node):
+        if each in request.vm.move_bans:
+            continue  # It ends with its move.
         if each.expires is None:
             return request.lifetime_s is None
         end = parse_expiry(each)

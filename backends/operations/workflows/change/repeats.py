@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from backends.analysis.constraints import with_left_bans
 from backends.model.change import ChangeKind, ExpectedState
 from backends.model.cluster import ConstraintKind, NodeState
 from backends.operations.workflows.change.bans import lasts_as_asked
@@ -67,8 +66,7 @@ def is_already_so(request: Request) -> bool:
     if kind in _SET:
         return _has_constraint(request, *_SET[kind])
     if kind in _LIFTED:
-        vm = with_left_bans(cluster, request.vm)
-        constraints = (*vm.constraints, *vm.group_constraints)
+        constraints = (*request.vm.constraints, *request.vm.group_constraints)
         nodes = [each.node for each in constraints if each.kind is _LIFTED[kind]]
         if request.node:
             return request.node not in nodes

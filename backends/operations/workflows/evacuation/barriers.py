@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from msgspec import Struct
 
-from backends.analysis.constraints import is_in_force, why_on_purpose, with_left_bans
+from backends.analysis.constraints import is_in_force, why_on_purpose
 from backends.analysis.hosts import why_cannot_host
 from backends.analysis.states import why_no_vm_starts
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind, Node, NodeState
@@ -77,7 +77,7 @@ def _list_of_node(node: Node) -> Iterator[_Barrier]:
 def _list_of_vms(cluster: Cluster, vm: VM, node: str) -> Iterator[_Barrier]:
     """Yield what keeps the VM off a node, and what keeps away the VMs that run with it."""
     tied = filter(None, map(cluster.vm, cluster.tied_to(vm.id)))
-    together = [with_left_bans(cluster, each) for each in (vm, *tied)]
+    together = [vm, *tied]
     names = {each.id for each in together}
     host = cluster.node(node)
     for member in together:
