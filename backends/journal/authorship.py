@@ -49,9 +49,9 @@ def credit(
 
 def was_aborted(domain: str, source: str, began: float, ended: float, sent: Iterable[Note]) -> bool:
     """Return whether vmferry has cancelled the domain's job on that node within this period."""
-    abort = str(guest_commands.abort_job(domain, source))
-    meanwhile = (note for note in sent if began <= note.at <= ended)
-    return any((note.node, note.command) == (source, abort) for note in meanwhile)
+    abort = guest_commands.abort_job(domain, source)
+    meanwhile = (note for note in sent if began <= note.at <= ended and note.node == source)
+    return any(abort.meaning in note.sent or note.command == str(abort) for note in meanwhile)
 
 
 def with_abort(failed: FailedOperation, sent: Iterable[Note]) -> FailedOperation:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Mapping
 
 from msgspec import Struct
@@ -16,6 +17,7 @@ DEFAULT_MAX_PAUSE_MS = 500
 LONGEST_PAUSE_MS = 2_000_000
 """QEMU refuses a higher `downtime-limit`."""
 AUTO_CONVERGE = "--auto-converge"
+THROTTLE_TEXT = "auto-converge (which throttles the guest if necessary)"
 STRONGEST_THROTTLE_PERCENT = 99
 TOLERANCE = 1.5
 """Most migrations are meant to end within this factor of their figure."""
@@ -76,6 +78,29 @@ class GuestSample(Struct, frozen=True):
     """Of the VMs there whose migrations Pacemaker has timed."""
 
 
+class Ends(Struct, frozen=True):
+    """What decides whether an option of a migration is safe. `None`: not known, or not asked."""
+
+    source_qemu: tuple[int, ...] | None = None
+    """The version that runs the guest. After an update, that is not the installed one."""
+    target_qemu: tuple[int, ...] | None = None
+    can_close: bool | None = None
+    """Whether this login can close the migration's connections on the source."""
+
+    @property
+    def is_throttle_safe(self) -> bool:
+        """Whether the guest survives the loss of the target with auto-converge. Since QEMU 9.2, it
+        stands still until the connections are closed, and then crashes."""
+        return self.source_qemu is not None and self.source_qemu < (9, 2)
+
+    @property
+    def are_streams_safe(self) -> bool:
+        """Whether parallel streams may be used. Before QEMU 9.2.1, they can corrupt memory or crash
+        the guest. Once the target is lost, they end only if their connections are closed."""
+        oldest = min(self.source_qemu or (), self.target_qemu or ())
+        return oldest >= (9, 2, 1) and bool(self.can_close)
+
+
 class WorstCase(Struct, frozen=True):
     """The slowest that a migration may be. It decides the tuning, and is not shown."""
 
@@ -127,6 +152,8 @@ class Estimate(Struct, frozen=True):
     """The VM's own, of `migrate_to`."""
     port: str = FREE_PORT
     """Where the target waits for the memory, once the migration is tuned."""
+    ends: Ends = Ends()
+    """Asked only for a migration that could use an option."""
 
 
 class MigrationResult(Struct, frozen=True):
@@ -168,6 +195,12 @@ class Arrival(Struct, frozen=True):
 
     at: float
     result: MigrationResult | None = None
+
+
+def parse_qemu_version(text: str | None) -> tuple[int, ...] | None:
+    """Return the numbers of a text such as `9.2.1`; `None` if it has none."""
+    found = re.search(r"(\d{1,4})\.(\d{1,4})\.(\d{1,4})", text or "")
+    return tuple(map(int, found.groups())) if found else None
 
 
 def pause_text(pause_ms: int) -> str:

@@ -46,11 +46,16 @@ class AbortCause(Enum):
     """Why the supervisor aborts a migration."""
 
     TARGET_LOST = auto()
+    """It has left the cluster, or no longer answers the migration's connections."""
+    TARGET_CLOSED = auto()
+    """It can no longer keep the VM, as after a standby."""
     STALE_REPLICA = auto()
     NOT_STARTED = auto()
     """No memory has been sent until shortly before its timeout."""
     SHARED_LINK = auto()
     """It has stalled beside other copies, or they have made it late. It may finish alone."""
+    UNTHROTTLED = auto()
+    """Its guest is too busy. It may finish with auto-converge."""
     HOPELESS = auto()
     """It has stalled, or would not finish in time."""
 

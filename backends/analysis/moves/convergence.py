@@ -41,6 +41,8 @@ class CopyMeter:
         self._effort: tuple[int, int | None] | None = None
         self._stuck_bytes = 0
         self._counted_at_s = 0.0
+        self._sent_bytes = 0
+        self._sent_at: float | None = None
         self._rates: deque[tuple[float, int]] = deque()
         self._unsent_bytes = SURELY_IN_USE * min(resident_bytes or 0, vm.memory_bytes or 0)
 
@@ -50,6 +52,13 @@ class CopyMeter:
             self._measure_stall(migration, pause_ms)
         rate = self._measure_steady_rate(migration)
         self.is_too_slow = rate is not None and cannot_arrive(migration, rate, self._unsent_bytes)
+
+    def measure_idle_s(self, migration: Migration, now: float) -> float:
+        """Return for how long no further memory has been reported as sent. A QEMU that hangs
+        reports nothing, so the caller tells the time."""
+        if self._sent_at is None or (migration.sent_bytes or 0) > self._sent_bytes:
+            self._sent_bytes, self._sent_at = migration.sent_bytes or 0, now
+        return now - self._sent_at
 
     def restart(self) -> None:
         """Judge the copy only from now on, since it has got more of the link."""

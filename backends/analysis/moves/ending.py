@@ -6,11 +6,13 @@ from collections.abc import Sequence
 
 from msgspec import Struct
 
+from backends.analysis.moves.exclusions import Exclusion, why_cannot_keep
 from backends.analysis.states import Presence, locate_guest, presence, silent_nodes, state_text
 from backends.model.cluster import VM, Cluster, VMState
 from backends.model.text import all_of
 
 _MOST_TOLD = 3
+_CRASH = "a fault that QEMU has with auto-converge when the target is lost"
 
 
 class BrokenMove(Struct, frozen=True):
@@ -24,18 +26,35 @@ class BrokenMove(Struct, frozen=True):
     was_restarted: bool = False
     was_unharmed: bool = False
     """Whether its guest was seen to run throughout."""
+    exclusion: Exclusion | None = None
+    """What has happened to its target."""
+    has_crashed: bool = False
+    """Whether its QEMU has crashed when the migration's connections were closed."""
 
 
 def describe_ending(cluster: Cluster, moves: Sequence[BrokenMove]) -> str | None:
-    """Return a text such as `Aborted. web1 is still running on alpha.`; `None` without moves."""
+    """Return a text such as `Aborted. web1 is still running on alpha.`; `None` without moves.
+    It begins with what has happened to the targets."""
     sentences = [_describe_guest(cluster, move) for move in moves[:_MOST_TOLD]]
+    if crashed := [move.vm for move in moves if move.has_crashed]:
+        sentences.insert(0, f"{all_of(crashed)} crashed, because of {_CRASH}.")
     if len(moves) > _MOST_TOLD:
         sentences.append("`vmferry status` shows the others.")
     if any(move.has_failed and not move.was_aborted for move in moves):
         sentences.insert(0, "Migration failed.")
     elif any(move.was_aborted for move in moves):
         sentences.insert(0, "Aborted.")
-    return " ".join(sentences) or None
+    exclusions = filter(None, (move.exclusion for move in moves))
+    causes = dict.fromkeys(f"{describe_exclusion(cluster, each)}." for each in exclusions)
+    return " ".join((*[*causes][:_MOST_TOLD], *sentences)) or None
+
+
+def describe_exclusion(cluster: Cluster, exclusion: Exclusion) -> str:
+    """Say what has happened to a target, in the past tense unless it still holds."""
+    vm = cluster.vm(exclusion.vm)
+    is_known = vm is not None and cluster.stale_pacemaker() is None
+    present = why_cannot_keep(cluster, vm, exclusion.node) if vm and is_known else None
+    return exclusion.describe(is_past=present != exclusion)
 
 
 def _describe_guest(cluster: Cluster, move: BrokenMove) -> str:

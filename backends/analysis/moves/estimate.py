@@ -27,6 +27,7 @@ from backends.analysis.moves.worst_case import (
     SHORTEST_TIMEOUT_S,
     find_worst_case,
     slowest_bytes_per_s,
+    with_stall,
 )
 from backends.model.cluster import VM
 from backends.model.migration import (
@@ -166,6 +167,29 @@ def estimate_total_s(
 
 def fit_options(vm: VM, estimate: Estimate) -> tuple[str, ...]:
     """The options of `virsh migrate` that this migration needs besides the VM's own."""
+    ends = estimate.ends
+    is_safe = {
+        AUTO_CONVERGE: ends.is_throttle_safe or estimate.finishes is False,
+        PARALLEL: ends.are_streams_safe,
+    }
+    return tuple(option for option in list_useful_options(vm, estimate) if is_safe[option])
+
+
+def can_throttle(vm: VM) -> bool:
+    """Return whether the VM migrates without auto-converge, and could be given it."""
+    options = vm.settings.options_of_virsh
+    is_tunable = vm.settings.migrate_to is not None and vm.settings.migrate_options is not None
+    return is_tunable and AUTO_CONVERGE not in options and "--postcopy" not in options
+
+
+def after_stall(estimate: Estimate) -> Estimate:
+    """Return the forecast for a migration that has proved not to finish unless it is throttled."""
+    worst = estimate.worst and with_stall(estimate.worst)
+    return replace(estimate, is_busy=True, finishes=False, expected_s=None, worst=worst)
+
+
+def list_useful_options(vm: VM, estimate: Estimate) -> tuple[str, ...]:
+    """The options of `virsh migrate` that may help this migration, whether or not they are safe."""
     own = vm.settings.migrate_options
     if own is None or (worst := estimate.worst) is None:
         return ()

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection
 from enum import StrEnum
 
-from backends.analysis.constraints import list_bans_in_force
+from backends.analysis.moves.exclusions import why_cannot_keep
 from backends.analysis.op_history import Call, operation_key, ran_on_before
-from backends.model.cluster import LOST, VM, Cluster, ConstraintKind, Phase, VMState
+from backends.model.cluster import VM, Cluster, ConstraintKind, Phase, VMState
 
 SETTLED_S = 5.0
 """A VM that is at rest for this long is left where it is, even if nothing proves how it came there:
@@ -76,15 +76,10 @@ def _rests_elsewhere(vm: VM, target: str) -> bool:
 
 
 def why_closed(cluster: Cluster, vm: VM, target: str) -> str | None:
-    """Why the target does not take the VM now. The constraint of the move would wait for it, and
-    cause a migration that nobody has checked, and nobody protects."""
-    node = cluster.node(target)
-    if node is None or node.state in LOST:
-        return f"{target} has left the cluster"
-    if node.standby or node.maintenance:
-        return f"{target} is in {'standby' if node.standby else 'maintenance mode'}"
-    is_banned = any(ban.node == target for ban in list_bans_in_force(cluster, vm))
-    return f"{vm.id} is banned from {target}" if is_banned else None
+    """Why the target certainly does not take the VM now. The constraint of the move would wait for
+    it, and cause a migration that nobody has checked, and nobody protects."""
+    exclusion = why_cannot_keep(cluster, vm, target)
+    return exclusion.describe() if exclusion and exclusion.is_certain else None
 
 
 def outcome_so_far(

@@ -87,6 +87,12 @@ def find_worst_case(
     )
 
 
+def with_stall(worst: WorstCase) -> WorstCase:
+    """Return the case of a copy that finishes only if its guest is throttled."""
+    timeout_s = max(worst.timeout_s, _THROTTLED_PASSES * worst.first_pass_s)
+    return WorstCase(worst.bytes_per_s, worst.first_pass_s, math.inf, timeout_s)
+
+
 def slowest_bytes_per_s(link: int | None) -> float:
     """What a copy gets at least out of a link with this nominal speed."""
     return min(link / 2, ONE_STREAM[0]) if link else _UNKNOWN_LINK[0]

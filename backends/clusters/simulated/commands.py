@@ -10,7 +10,15 @@ from hashlib import sha256
 from xml.etree import ElementTree
 
 from backends.backend import CommandResult
-from backends.clusters.simulated import cibadmin, node_faults, operations, resources, updates, virsh
+from backends.clusters.simulated import (
+    cibadmin,
+    connections,
+    node_faults,
+    operations,
+    resources,
+    updates,
+    virsh,
+)
 from backends.clusters.simulated.cib import write_location
 from backends.clusters.simulated.move_bans import list_new_bans
 from backends.clusters.simulated.op_history import delete_history
@@ -497,6 +505,7 @@ _COMMANDS: Mapping[str, Callable[[State, list[str], str | None], CommandResult]]
     "cibadmin": _cibadmin,
     "stonith_admin": _stonith_admin,
     "virsh": virsh.virsh,
+    "ss": connections.close,
     "reboot": _reboot,
     "systemctl": _systemctl,
     "true": _true,

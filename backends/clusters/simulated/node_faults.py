@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from datetime import UTC, datetime
 
-from backends.clusters.simulated import log_events, op_history
+from backends.clusters.simulated import connections, log_events, op_history
 from backends.clusters.simulated.state import Fenced, FenceDevice, Guest, Host, Stage, State
 from backends.model.cluster import Fencing
 from backends.model.replace import replace
@@ -71,7 +71,7 @@ def boot(state: State, node: str) -> None:
         return
     if host.unclean:
         _fenced(state, host)
-    host.alive, host.next_at = True, None
+    host.alive, host.next_at, host.is_cut_off = True, None, False
     host.boots += 1
     host.libvirt_down, host.standby_until_reboot = None, None
     if host.cluster_enabled:
@@ -214,6 +214,8 @@ def step(state: State) -> None:
     for host in state.hosts.values():
         if host.next_at is None or state.now < host.next_at:
             continue
+        if host.unclean and connections.has_stuck_copy(state):
+            continue  # Pacemaker begins no transition while `migrate_to` is pending.
         if host.unclean and state.quorum and host.fence_device is FenceDevice.REFUSES:
             _fail_fencing(state, host)
         elif host.unclean and state.quorum:

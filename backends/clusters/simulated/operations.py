@@ -6,10 +6,16 @@ from collections import Counter
 
 from backends.analysis.moves.progress import track_passes
 from backends.analysis.moves.verdict import DEFAULT_TIMEOUT_S
-from backends.clusters.simulated import node_faults, op_history, power_button, scheduler
+from backends.clusters.simulated import (
+    connections,
+    node_faults,
+    op_history,
+    power_button,
+    scheduler,
+)
 from backends.clusters.simulated.op_history import MONITOR, NOT_RUNNING
 from backends.clusters.simulated.precopy import DEFAULT_DOWNTIME_S, PreCopy
-from backends.clusters.simulated.state import QEMU, Activity, Guest, Stage, State
+from backends.clusters.simulated.state import Activity, Guest, Stage, State
 from backends.model.cluster import Failure, Migration, Phase
 from backends.model.migration import AUTO_CONVERGE
 from backends.model.plan import Action, ActionKind
@@ -82,6 +88,10 @@ def step(state: State, seconds: float) -> None:
     for guest in state.all_guests.values():
         if guest.shutdown_left_s is not None:
             _continue_shutdown(state, guest, seconds)
+        if guest.crashes_at is not None and state.now >= guest.crashes_at:
+            guest.crashes_at = None
+            for node in guest.runs_on:
+                end_domain(state, guest, node)
         if guest.orphaned_copy is not None:
             _continue_orphaned_copy(state, guest, guest.orphaned_copy, seconds)
     if not state.busy:
@@ -190,8 +200,8 @@ def _queue(state: State, guest: Guest, activity: Activity) -> None:
         parameters = guest.sent_parameters
         if downtime_ms := number(parameters.get("migration_downtime")):
             guest.downtime_limit_s = downtime_ms / 1000
-        throttles = AUTO_CONVERGE in parameters.get("migrate_options", "")
-        qemu = state.hosts[activity.source].qemu if activity.source else QEMU
+        activity.options = parameters.get("migrate_options", "")
+        throttles, qemu = AUTO_CONVERGE in activity.options, connections.find_qemu(state, guest)
         activity.copy = PreCopy(
             guest.memory_bytes,
             0.0 if guest.paused else guest.dirty_rate_bytes_per_s,
@@ -259,13 +269,17 @@ def _copy(
     copy, source, target = activity.copy, activity.source, activity.target
     if copy is None or source is None or target is None:
         return
-    broken = _broken(state, guest, copy, source, target)
-    if broken:
+    is_stuck = state.hosts[target].is_cut_off and not activity.is_closed
+    activity.silent_since = (activity.silent_since or state.now) if is_stuck else None
+    broken = None if is_stuck else _broken(state, guest, copy, source, target)
+    if activity.is_closed:
+        fail_migration(state, guest, 1, _FAILED, f"{guest.domain}: live migration failed: 1")
+    elif broken:
         fail_migration(state, guest, 1, _FAILED, broken)
     elif activity.left_s <= 0:
         fail_migration(state, guest, 1, _TIMED_OUT, "Process did not exit within specified timeout")
         guest.orphaned_copy = None if guest.job else activity  # the timeout kills only virsh
-    elif state.now - activity.since > SETUP_S and not guest.job:
+    elif state.now - activity.since > SETUP_S and not guest.job and not is_stuck:
         halted = copy.halted
         if _send_memory(state, guest, activity, seconds, links):
             _arrive(state, guest, activity)
@@ -355,7 +369,7 @@ def _arrive(state: State, guest: Guest, activity: Activity) -> None:
     if source is None or target is None:
         return
     if activity.stage is Stage.MIGRATE_TO:
-        guest.host = target
+        guest.host, guest.qemu = target, None
         op_history.record_result(state, guest, source, "migrate_to")
         activity.stage = Stage.HELD
     if not guest.managed or guest.maintenance or state.maintenance:
@@ -483,6 +497,7 @@ def _boot(state: State, guest: Guest, target: str) -> None:
     """Run the guest on this node, unless it already runs there."""
     if target not in guest.found_on:
         guest.boots += 1
+        guest.qemu = None
         guest.shutdown_left_s, guest.booted_at = None, state.now + guest.boot_s
     guest.run_on({*guest.found_on, target})
 

@@ -58,7 +58,7 @@ class PreCopy(Struct):
     def advance(self, seconds: float, bandwidth_bytes_per_s: float) -> float:
         """Copy for that long at most. Returns the seconds left over once the copy is done."""
         while seconds > 0 and not self.done and bandwidth_bytes_per_s > 0:
-            recount_in_s = _RECOUNT_S - self.since_count_s if self._recounts else math.inf
+            recount_in_s = _RECOUNT_S - self.since_count_s if self.recounts else math.inf
             spent = min(seconds, self.remaining_bytes / bandwidth_bytes_per_s, recount_in_s)
             self._send(spent, bandwidth_bytes_per_s)
             seconds -= spent
@@ -69,7 +69,8 @@ class PreCopy(Struct):
         return seconds
 
     @property
-    def _recounts(self) -> bool:
+    def recounts(self) -> bool:
+        """Whether a timer counts the dirty pages within a pass."""
         is_on = self.throttle_percent is not None and self.qemu >= _RECOUNTS_SINCE
         return is_on and self.iteration > 1 and not self.halted
 

@@ -13,7 +13,7 @@ import uuid
 from collections.abc import Callable, Collection, Iterable, Mapping
 from urllib.parse import urlsplit
 
-from backends.clusters.simulated import updates
+from backends.clusters.simulated import connections, updates
 from backends.clusters.simulated.guests import find_guests, print_addresses, print_traffic
 from backends.clusters.simulated.state import (
     HOST_OVERHEAD_BYTES,
@@ -69,6 +69,8 @@ def answer(state: State, host: Host, probe: Probe) -> ProbeResult:
         return _NO_SUCH_COMMAND if told is None else ProbeResult(0, told)
     if tell in _FROM_LIBVIRT and _asked(state, host, probe).libvirt_down is not None:
         return _NO_LIBVIRT
+    if tell is _job_of and connections.hangs(state, host, probe.name.removeprefix("job ")):
+        return ProbeResult()
     if probe.name.startswith("migration port "):
         refused = f"bash: line 1: /dev/tcp/{probe.name[15:]}/49215: Connection refused\n"
         return ProbeResult(1, "", f"bash: connect: Connection refused\n{refused}")
@@ -496,6 +498,9 @@ _ANSWERS: Mapping[str, Answer] = {
     "defined domains": _none_defined,
     "snapshots and jobs": _snapshots_and_jobs,
     "job": _job_of,
+    "connections": connections.print_connections,
+    "can close connections": lambda _state, host, _probe: "yes\n" * host.can_close_connections,
+    "running-qemu": connections.print_qemu,
     "completed": _completed_job,
     "pause": _allowed_pause,
     "guest sample": _guest_sample,

@@ -85,6 +85,12 @@ class Activity(Struct):
     """By a new DC, which does not know of this copy. That request fails when the copy has ended."""
     awaits_libvirt: bool = False
     """Whether this start or stop began while libvirt was down, and has not reached the guest."""
+    silent_since: float | None = None
+    """Since when the target has not answered the connections of this copy."""
+    is_closed: bool = False
+    """Whether these connections have been closed on the source."""
+    options: str = ""
+    """Those of its `virsh migrate`."""
 
     @property
     def in_flight(self) -> bool:
@@ -152,6 +158,11 @@ class Host(Struct):
     """By the path of their log. Replaced as a whole, never changed."""
     clock_ahead_s: float = 0.0
     qemu: str = QEMU
+    """The installed version."""
+    is_cut_off: bool = False
+    """Whether migrations to it get no answer, not even a reset."""
+    can_close_connections: bool = True
+    """Whether its kernel supports `ss --kill`."""
     log_remarks: tuple[str, ...] = ()
     """What the script that reads its logs says besides, such as `denied corosync FILE`."""
 
@@ -274,6 +285,10 @@ class Guest(Struct):
     target."""
     untouched_bytes: int = 0
     """The part of its memory that the guest has never used, or has given to its balloon."""
+    qemu: str | None = None
+    """The version that runs it, if that is not the installed one of its node."""
+    crashes_at: float | None = None
+    """When its QEMU crashes, after a migration with auto-converge has lost its target."""
     boots: int = 1
     cpu_percent: int = 0
     activity: Activity | None = None

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from backends.backend import CommandResult
-from backends.clusters.simulated import operations, power_button
+from backends.clusters.simulated import connections, operations, power_button
 from backends.clusters.simulated.probes import config_file
 from backends.clusters.simulated.state import Guest, Host, MiB, Stage, State
 
@@ -76,6 +76,10 @@ def _abort(state: State, guest: Guest, _arguments: list[str]) -> CommandResult:
     activity = guest.activity
     if activity is None or activity.stage is not Stage.MIGRATE_TO:
         return _no("Requested operation is not valid: no job is active on the domain")
+    if connections.is_frozen(state, guest):
+        return _no("Timed out during operation: cannot acquire state change lock")
+    if activity.silent_since is not None and "--parallel" in activity.options:
+        return CommandResult(0)  # QEMU closes only the main connection, and waits in the others.
     why = f"{guest.domain}: live migration to {activity.target} failed: 1"
     operations.fail_migration(state, guest, 1, 4, why)
     return CommandResult(0)

@@ -222,6 +222,13 @@ class World:
         """Cut the node's power."""
         node_faults.kill(self.state, node)
 
+    def cut_link(self, node: str, *, is_lost: bool = True) -> None:
+        """Let migrations to the node run into silence. `is_lost`: the cluster loses it too, and
+        not only the migration network."""
+        self.state.hosts[node].is_cut_off = True
+        if is_lost:
+            self.kill(node)
+
     def cut_power(self) -> None:
         """Cut the power of all nodes at once."""
         node_faults.cut_power(self.state)

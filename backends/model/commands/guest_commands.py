@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from backends.model.meaning import Meaning, Verb
 from backends.model.plan import Command
 
@@ -20,6 +22,24 @@ def abort_job(domain: str, source: str) -> Command:
     return Command(
         (*VIRSH, "domjobabort", domain),
         f"cancel the migration of {domain}",
+        source,
+        meaning=Meaning(Verb.ABORT_JOB, node=source, name=domain),
+    )
+
+
+def close_connections(domain: str, source: str, ends: Sequence[tuple[int, str]]) -> Command:
+    """End a migration that no abort reaches. `ends`: the local port and the peer of each of its
+    connections."""
+    if not ends:
+        raise ValueError("without a filter, ss would close every connection of the node")
+    words = [
+        word
+        for port, peer in ends
+        for word in ("or", "(", "sport", "=", f":{port}", "dst", peer, ")")
+    ]
+    return Command(
+        ("ss", "--kill", "--tcp", "--numeric", *words[1:]),
+        f"close the connections of the migration of {domain}",
         source,
         meaning=Meaning(Verb.ABORT_JOB, node=source, name=domain),
     )

@@ -20,20 +20,23 @@ from backends.analysis.moves.basis import (
 )
 from backends.analysis.moves.batches import at_once
 from backends.analysis.moves.convergence import pause_budget_ms
-from backends.analysis.moves.estimate import estimate_migration
+from backends.analysis.moves.estimate import estimate_migration, list_useful_options
 from backends.analysis.moves.pace import Pace, choose_pace, find_limit
 from backends.backend import Backend
 from backends.journal.store import Journal
-from backends.model.cluster import VM
+from backends.model.cluster import VM, Cluster
 from backends.model.commands.guest_commands import LIBVIRT_URI, VIRSH
 from backends.model.findings import NO_ANSWER, Probe
 from backends.model.migration import (
     USUAL_ROUTE,
+    Ends,
     Estimate,
     GuestSample,
     MigrationPolicy,
     MigrationResult,
+    parse_qemu_version,
 )
+from backends.model.replace import replace
 from backends.model.vm_settings import Options
 
 Trip = tuple[VM, str]
@@ -63,6 +66,20 @@ for pause in 0.1 0.3 1; do
 done
 printf '%s\n' "$answer"
 """
+_CAN_CLOSE = Probe(
+    "can close connections",
+    r"""[ "$(id -u)" = 0 ] && ss --help 2>&1 | grep -q -e --kill || exit
+kernel=$(uname -r)
+for file in /proc/config.gz "/boot/config-$kernel" "/lib/modules/$kernel/config"; do
+  if gzip -cdf "$file" 2>/dev/null | grep -qx CONFIG_INET_DIAG_DESTROY=y; then echo yes; break; fi
+done""",
+)
+# libvirt tells the version of a running QEMU only through its monitor, which taints the domain.
+# The process keeps its program even after an update has replaced the file.
+_RUNNING_QEMU = r"""
+read -r pid <"/run/libvirt/qemu/$1.pid"
+grep -a -o -m 1 'QEMU emulator version [0-9.]*' "/proc/$pid/exe"
+"""
 _MEASURED = 2
 """`VIR_DOMAIN_DIRTYRATE_MEASURED`"""
 
@@ -88,7 +105,7 @@ async def estimate_migrations(
     results, leaving = journal.results.read(backend.cluster), Counter(vm.node for vm, _ in trips)
     copies = list_copies(backend.cluster, results, _find_route)
     samples = await _take_samples(backend, trips, copies)
-    return tuple(
+    estimates = [
         estimate_migration(
             vm,
             target,
@@ -99,7 +116,53 @@ async def estimate_migrations(
             sharing=min(leaving[vm.node], max(1, limit or at_once(backend.cluster))),
         )
         for (vm, target), sample in zip(trips, samples, strict=True)
-    )
+    ]
+    tunable = [
+        (vm, target)
+        for (vm, target), estimate in zip(trips, estimates, strict=True)
+        if policy.tune and list_useful_options(vm, estimate)
+    ]
+    ends = await read_ends(backend, tunable)
+    return tuple(replace(each, ends=ends.get(each.vm, each.ends)) for each in estimates)
+
+
+async def read_ends(backend: Backend, trips: Sequence[Trip]) -> dict[str, Ends]:
+    """Return for each VM the versions of QEMU at both ends, and whether the source lets this login
+    close connections."""
+    probes = defaultdict[str, list[Probe]](lambda: [_CAN_CLOSE])
+    for vm, _ in trips:
+        probes[vm.node or ""].append(_make_version_probe(vm))
+    facts = await backend.examine(probes) if probes else {}
+    found = {}
+    for vm, target in trips:
+        outputs = facts[vm.node or ""].outputs
+        closing = outputs.get(_CAN_CLOSE.name, NO_ANSWER)
+        found[vm.id] = Ends(
+            parse_qemu_version(outputs.get(_make_version_probe(vm).name, NO_ANSWER).stdout),
+            _find_installed_qemu(backend.cluster, target),
+            closing.lines == ["yes"] if closing.answered else None,
+        )
+    return found
+
+
+def redirect_forecast(cluster: Cluster, forecast: Estimate, target: str) -> Estimate:
+    """Return the forecast with the QEMU of the node that the VM now migrates to."""
+    if target == forecast.target:
+        return forecast
+    ends = replace(forecast.ends, target_qemu=_find_installed_qemu(cluster, target))
+    return replace(forecast, ends=ends)
+
+
+def _find_installed_qemu(cluster: Cluster, name: str) -> tuple[int, ...] | None:
+    """Return the version of the QEMU that the node would start for an incoming guest."""
+    node = cluster.node(name)
+    return parse_qemu_version(node.hypervisor.emulator) if node else None
+
+
+def _make_version_probe(vm: VM) -> Probe:
+    """Return the probe for the version of the QEMU that runs this guest."""
+    domain = vm.domain or vm.id
+    return Probe(f"running-qemu {domain}", f"set -- {shlex.quote(domain)}{_RUNNING_QEMU}")
 
 
 async def measure_pace(

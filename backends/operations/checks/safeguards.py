@@ -34,7 +34,7 @@ from backends.model.plan import Action, ActionKind, Command
 from backends.model.record import Record
 from backends.model.replace import replace
 from backends.operations.checks.bystanders import find_dependents, is_active, plan_hold
-from backends.operations.checks.measurements import Trip, estimate_migrations
+from backends.operations.checks.measurements import Trip, estimate_migrations, redirect_forecast
 from backends.operations.checks.on_fail_block import (
     BLOCK,
     needs_block,
@@ -176,8 +176,13 @@ async def forecast_migrations(
     if trips:
         for each in await estimate_migrations(backend, journal, trips, terms.policy, limit):
             forecasts[each.vm] = each
-    migrating = dict.fromkeys(each.resource for each in live if each.kind is ActionKind.MIGRATE)
-    return tuple(forecasts[vm] for vm in migrating if vm in forecasts)
+    targets: dict[str, str] = {}
+    for action in live:
+        if action.kind is ActionKind.MIGRATE and action.resource in forecasts:
+            targets.setdefault(action.resource, action.target or "")
+    return tuple(
+        redirect_forecast(backend.cluster, forecasts[vm], to) for vm, to in targets.items()
+    )
 
 
 async def derive_safeguards(

@@ -16,17 +16,14 @@ from backends.analysis.moves.estimate import (
 )
 from backends.analysis.moves.pace import Pace
 from backends.model.cluster import Cluster
-from backends.model.migration import AUTO_CONVERGE, MigrationPolicy, pause_text
+from backends.model.migration import AUTO_CONVERGE, THROTTLE_TEXT, MigrationPolicy, pause_text
 from backends.model.text import some_of
 from backends.operations.checks.migration_risks import list_exposed
 from backends.operations.checks.on_fail_block import with_on_fail_block
 from backends.operations.checks.safeguards import Safeguard, Safeguards
 from backends.operations.checks.turns import describe_risks
 
-_OPTION_TEXTS = {
-    AUTO_CONVERGE: "auto-converge (which throttles the guest if necessary)",
-    PARALLEL: "parallel streams",
-}
+_OPTION_TEXTS = {AUTO_CONVERGE: THROTTLE_TEXT, PARALLEL: "parallel streams"}
 
 
 class Outlook(Struct, frozen=True):
@@ -80,6 +77,11 @@ def _list_warnings(
     """Yield warnings about busy guests, and about guests that a failed migration may restart."""
     if busy := [each for each in safeguards.forecasts if each.is_busy]:
         yield busy_text(busy)
+    if fragile := _list_fragile(safeguards):
+        yield (
+            f"{some_of(fragile)} may crash if the target is lost during the migration, because of "
+            "a fault in auto-converge since QEMU 9.2"
+        )
     yield from (estimate_text(each) for each in safeguards.forecasts if each.option)
     if policy.protect:
         obstacles = {s.vm: s.obstacle for s in safeguards.vms if s.obstacle and s.vm in exposed}
@@ -97,6 +99,13 @@ def _list_warnings(
             f"{some_of(colliding)} may migrate at the same time as another VM, and fail if both "
             "get the same port. To prevent that, set migration-limit to 1"
         )
+
+
+def _list_fragile(safeguards: Safeguards) -> list[str]:
+    """Return the VMs that get auto-converge although their QEMU may not survive a lost target."""
+    throttled = {each.vm for each in safeguards.vms if AUTO_CONVERGE in each.options}
+    forecasts = (each for each in safeguards.forecasts if each.vm in throttled)
+    return [each.vm for each in forecasts if not each.ends.is_throttle_safe]
 
 
 def describe_ports(safeguards: Safeguards) -> str | None:

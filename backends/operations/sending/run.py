@@ -17,6 +17,7 @@ from contextlib import AbstractContextManager, asynccontextmanager, contextmanag
 from functools import partial
 from typing import Protocol, TypeVar
 
+from backends.analysis.moves.exclusions import Exclusion
 from backends.analysis.surprises import GuestLedger
 from backends.backend import Backend
 from backends.journal.store import Intent, Journal
@@ -78,6 +79,10 @@ class Supervision(Protocol):
     """What the scheduler has foreseen for those writes."""
     expectations: Expectations
     """What it has foreseen, and is still to come."""
+    exclusions: dict[str, Exclusion]
+    """By VM, what has happened to the target of its migration."""
+    crashed: set[str]
+    """The VMs whose QEMU has crashed when the connections of its migration were closed."""
     ledger: GuestLedger | None
     """That of the operation's own closing check."""
 

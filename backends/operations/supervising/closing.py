@@ -10,7 +10,8 @@ from itertools import chain
 
 from backends.aio.limits import stretch
 from backends.analysis.blame import find_scope, widen_scope
-from backends.analysis.moves.ending import BrokenMove, describe_ending
+from backends.analysis.moves.ending import BrokenMove, describe_ending, describe_exclusion
+from backends.analysis.moves.exclusions import Exclusion, Reason, is_lost
 from backends.analysis.states import node_state_text
 from backends.analysis.surprises import GuestLedger
 from backends.model.cluster import Cluster, Migration, Phase
@@ -62,6 +63,8 @@ class ClosingCheck:
         self._migrating_before = {migration.vm for migration in backend.cluster.migrations}
         self._begun: dict[str, Migration] = {}
         """The last migration that each VM was seen to begin."""
+        self._arrived: set[str] = set()
+        """The VMs that have reached the target of that migration."""
         self._planned = [each for each in actions if each.kind is ActionKind.MIGRATE]
         risks = [pair for each in companions for pair in each.losses]
         scope = find_scope(backend.cluster, actions, subject)
@@ -132,6 +135,22 @@ class ClosingCheck:
         for migration in cluster.migrations:
             if migration.phase not in (Phase.REQUESTED, Phase.WAITING):
                 self._begun[migration.vm] = migration
+                self._arrived.discard(migration.vm)
+        self._note_lost_targets(cluster)
+
+    def _note_lost_targets(self, cluster: Cluster) -> None:
+        """Note the targets that are lost before their VMs have arrived. A migration can fail before
+        Pacemaker has noticed that."""
+        exclusions = self._supervisor.exclusions
+        for name, migration in self._begun.items():
+            vm, target = cluster.vm(name), migration.target
+            if vm is None or target is None:
+                continue
+            if vm.nodes == (target,) and cluster.migration(name) is None:
+                exclusions.pop(name, None)
+                self._arrived.add(name)
+            elif name not in self._arrived and is_lost(cluster, target):
+                exclusions[name] = Exclusion(name, target, Reason.LOST)
 
     async def _conclude(self, setbacks: list[Setback]) -> VmferryError:
         """Combine these errors and their causes from the logs into the operation's final error.
@@ -144,13 +163,24 @@ class ClosingCheck:
         for text in await self._explain_failures():
             if all(text not in each.error.what for each in setbacks):
                 setbacks.append(Setback(WorkflowFailed(text), {}, is_cause=True))
+        moves = [] if self._is_interim else self._list_broken_moves()
+        setbacks[:0] = self._list_unmentioned_targets(moves, setbacks)
         conclusion = conclude(setbacks, self._backend.cluster, vms)
         for text in conclusion.further_causes:
             self._report(note("", text))
         if not self._is_interim:
-            moves = self._list_broken_moves()
             conclusion.error.ending = describe_ending(self._backend.cluster, moves)
         return conclusion.error
+
+    def _list_unmentioned_targets(
+        self, moves: Iterable[BrokenMove], setbacks: Collection[Setback]
+    ) -> list[Setback]:
+        """Say what has happened to the targets of migrations that have failed by themselves. An
+        abort names its own cause."""
+        exclusions = (move.exclusion for move in moves if not move.was_aborted)
+        texts = (describe_exclusion(self._backend.cluster, each) for each in exclusions if each)
+        said = "; ".join(each.error.what for each in setbacks)
+        return [Setback(WorkflowFailed(t), {}) for t in dict.fromkeys(texts) if t not in said]
 
     def _list_broken_moves(self) -> list[BrokenMove]:
         """Return the operation's migrations that have failed, or have not reached their target."""
@@ -175,6 +205,8 @@ class ClosingCheck:
                 was_aborted=self._supervisor.was_aborted(name) and not has_arrived,
                 was_restarted=ledger.was_restarted(name),
                 was_unharmed=ledger.has_run_on(name),
+                exclusion=self._supervisor.exclusions.get(name),
+                has_crashed=name in self._supervisor.crashed,
             )
             moves.append(move)
         return moves

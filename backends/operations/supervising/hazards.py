@@ -17,7 +17,7 @@ from backends.analysis.op_history import Call, failed_migration, operation_key
 from backends.backend import Backend
 from backends.model.cluster import LOST, VM, CibVersion, Cluster, Phase
 from backends.model.errors import VmferryError
-from backends.model.plan import ActionKind
+from backends.model.plan import Action, ActionKind
 from backends.operations.checks.bystanders import find_dependents
 from backends.operations.checks.safeguards import Safeguards
 
@@ -160,6 +160,8 @@ class EndangeredCopies:
         self._unanswered_since: float | None = None
         self._transitions = StandingTransitions()
         self._protected: set[str] = set()
+        self.predicted: tuple[Action, ...] = ()
+        """The scheduler's last answer; empty if it has given none."""
 
     async def find(self, vms: Collection[str]) -> frozenset[str]:
         """Return the migrating VMs that need maintenance mode to avoid a restart: they have lost
@@ -191,7 +193,9 @@ class EndangeredCopies:
             async with asyncio.timeout(limit_s if _list_suspects(cluster, vms) else None):
                 predicted = await self._backend.simulate(())
         except (VmferryError, TimeoutError):
+            self.predicted = ()
             return self._assume_the_worst(vms, began, limit_s)
+        self.predicted = tuple(predicted)
         self._unanswered_since = None
         self._asked = cluster.version
         arrive = {(a.resource, a.target) for a in predicted if a.kind is ActionKind.MIGRATE}

@@ -10,16 +10,23 @@ from enum import Enum, auto
 
 from msgspec import Struct
 
+from backends.analysis.moves.connections import SILENT_AFTER_S
 from backends.analysis.moves.convergence import allowed_pause_ms, must_abort
+from backends.analysis.moves.exclusions import Exclusion, Reason, is_lost, why_cannot_keep
 from backends.analysis.moves.link import is_starved, must_give_way
 from backends.analysis.moves.outcome import MoveOutcome, is_preferred_on
+from backends.analysis.moves.progress import is_guest_calm
 from backends.analysis.preconditions import unprotected
-from backends.model.cluster import VM, Cluster, Migration, NodeState, Phase
+from backends.model.cluster import VM, Cluster, Migration, Obstacle, Phase
+from backends.model.plan import Action
 from backends.model.replace import replace
 from backends.operations.checks.on_fail_block import needs_block
 from backends.operations.checks.safeguards import Safeguard
 from backends.operations.outcome import AbortCause, Claim
 from backends.operations.supervising.rescue.recovery import blocking_migration
+
+IDLE_S = 10.0
+"""If a copy shows no progress for this long, the source is asked about its connections."""
 
 
 class WatchState(Enum):
@@ -60,6 +67,8 @@ class Step(Enum):
     """Change for how long QEMU may pause the guest to switch over."""
     CHECK_REPLICA = auto()
     """Ask DRBD whether the target has the newest data."""
+    CHECK_CONNECTIONS = auto()
+    """Find out whether the target still answers a copy that shows no progress."""
     CHECK_GUEST = auto()
     """Find out whether the guest of a blocked VM has died."""
     RECOVER = auto()
@@ -96,6 +105,14 @@ class Copy(Struct, frozen=True):
     """The copies that take a part of the link from it now."""
     shared_with: frozenset[str] = frozenset()
     """The VMs whose copies have done so at any time."""
+    idle_s: float = 0.0
+    """For how long libvirt has reported no further memory as sent."""
+    silent_s: float = 0.0
+    """For how long the target had acknowledged nothing, when the source was last asked."""
+    tolerated: tuple[Obstacle, ...] = ()
+    """The obstacles in spite of which Pacemaker has begun it, as long as they last."""
+    predicted: tuple[Action, ...] = ()
+    """What the scheduler planned when it no longer let the VM arrive."""
 
 
 class Situation(Struct, frozen=True, kw_only=True):
@@ -116,6 +133,10 @@ class Situation(Struct, frozen=True, kw_only=True):
     """Whether a hold for this VM's sake keeps another resource down."""
     is_recovery_due: bool = False
     """Whether the guest has died, or the operation has no other migration left."""
+    is_resumed: bool = False
+    """Whether an interrupted operation has begun its move, and no other VM's depends on that."""
+    may_throttle: bool = False
+    """Whether its move would be repeated with auto-converge, if its guest proved too busy."""
     belongs_to_another_operation: bool = False
     """Whether another running operation has a record on the VM."""
     running: Collection[Step] = ()
@@ -178,6 +199,8 @@ def _list_migration_steps(now: Situation, migration: Migration) -> Iterator[Step
     if cause is None:
         if _needs_other_pause(now, now.copy, migration):
             yield Step.RAISE_PAUSE
+        if now.copy.idle_s >= IDLE_S:
+            yield Step.CHECK_CONNECTIONS
         yield Step.CHECK_REPLICA
     elif abort := _choose_abort(now, cause):
         yield abort
@@ -265,14 +288,34 @@ def _choose_abort(now: Situation, cause: AbortCause) -> Step | None:
     return Step.GUARD_AND_ABORT
 
 
+def find_exclusion(now: Situation, copy: Copy, migration: Migration) -> Exclusion | None:
+    """Return why the guest must not, or cannot, arrive on the migration's target."""
+    target = migration.target
+    if target is None:
+        return None
+    if is_lost(now.cluster, target):
+        return Exclusion(now.vm.id, target, Reason.LOST)
+    if copy.silent_s >= SILENT_AFTER_S:
+        return Exclusion(now.vm.id, target, Reason.SILENT)
+    if now.safeguard is None and not now.vm.maintenance:
+        return None  # It is not this operation's, unless it needs a guard.
+    found = why_cannot_keep(
+        now.cluster, now.vm, target, tolerated=copy.tolerated, actions=copy.predicted
+    )
+    if found is None or found.reason in (Reason.LOST, Reason.PENDING):
+        return None  # Without quorum, or during an election, the target only seems to be gone.
+    # A guard shows that the scheduler has changed its mind, or could not be asked.
+    return found if found.is_certain or now.state.has_guard else None
+
+
 def why_abort(now: Situation, copy: Copy, migration: Migration) -> AbortCause | None:
     """Return why the migration has to be aborted; `None` if it may go on."""
-    vm, target = now.vm, now.cluster.node(migration.target or "")
+    vm = now.vm
     if copy.stale_replica is not None:
         return AbortCause.STALE_REPLICA
-    is_lost = target is not None and target.state in (NodeState.UNCLEAN, NodeState.OFFLINE)
-    if is_lost and now.cluster.quorum is not False:
-        return AbortCause.TARGET_LOST  # Only a partition with quorum can tell.
+    if (exclusion := find_exclusion(now, copy, migration)) is not None:
+        is_gone = exclusion.reason in (Reason.LOST, Reason.SILENT)
+        return AbortCause.TARGET_LOST if is_gone else AbortCause.TARGET_CLOSED
     if now.safeguard is None:
         return None
     if vm.maintenance and not now.state.has_guard:
@@ -280,8 +323,8 @@ def why_abort(now: Situation, copy: Copy, migration: Migration) -> AbortCause | 
     # If its timeout would harm a dependent, the VM is judged as if it had no protection.
     timed = vm if _fails_harmlessly(now) else replace(vm, migrate_to_on_fail=None)
     stalled_s = copy.stalled_s
-    may_retry = now.claim is not None and now.claim.may_retry and _fails_harmlessly(now)
-    if may_retry and is_starved(migration, copy.rivals, now.safeguard.dirty_rate_bytes_per_s):
+    sampled = now.safeguard.dirty_rate_bytes_per_s
+    if _may_give_way(now, migration) and is_starved(migration, copy.rivals, sampled):
         if must_give_way(migration, copy.rivals):
             return AbortCause.SHARED_LINK
         stalled_s = 0.0  # It gets the link when the others have arrived, or given way.
@@ -290,8 +333,22 @@ def why_abort(now: Situation, copy: Copy, migration: Migration) -> AbortCause | 
     if migration.preparation is not None:
         return AbortCause.NOT_STARTED
     has_stalled_alone = migration.stalled and not copy.rivals
-    is_own_fault = has_stalled_alone or not copy.shared_with
-    return AbortCause.HOPELESS if is_own_fault else AbortCause.SHARED_LINK
+    if copy.shared_with and not has_stalled_alone:
+        return AbortCause.SHARED_LINK
+    is_too_busy = bool(migration.counts) and not is_guest_calm(migration)
+    return AbortCause.UNTHROTTLED if is_too_busy and now.may_throttle else AbortCause.HOPELESS
+
+
+def _may_give_way(now: Situation, migration: Migration) -> bool:
+    """Return whether the copy may be aborted for the sake of others: the queue repeats its move, or
+    the operator repeats an interrupted command."""
+    if not _fails_harmlessly(now):
+        return False
+    if now.claim is not None and now.claim.may_retry:
+        return True
+    source = now.cluster.node(migration.source)
+    is_driven_off = source is None or source.standby  # Pacemaker would begin again at once.
+    return now.is_resumed and not is_driven_off
 
 
 def _fails_harmlessly(now: Situation) -> bool:

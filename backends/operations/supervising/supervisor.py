@@ -13,6 +13,8 @@ from contextlib import ExitStack, aclosing, asynccontextmanager, contextmanager
 
 from backends.aio.race import cancel
 from backends.aio.tasks import start_later
+from backends.analysis.moves.estimate import after_stall
+from backends.analysis.moves.exclusions import Exclusion
 from backends.analysis.moves.outcome import MoveOutcome
 from backends.analysis.moves.progress import progress_text
 from backends.analysis.op_history import calls, failed_migration
@@ -27,9 +29,10 @@ from backends.model.plan import Action
 from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.checks.safeguards import Safeguard, Safeguards
-from backends.operations.outcome import Claim, Outcome, Setback
+from backends.operations.outcome import AbortCause, Claim, Outcome, Setback
 from backends.operations.progress import Progress, ProgressCallback, Stage
 from backends.operations.sending.expectations import Expectations
+from backends.operations.sending.renewal import tend_dates
 from backends.operations.sending.run import Run, start_run
 from backends.operations.states import Silence, is_busy, require_vm
 from backends.operations.supervising.aborts import Aborts
@@ -46,6 +49,7 @@ _RESTS_S = {
     Step.ABORT: 1.0,
     Step.GUARD_AND_ABORT: 2.0,
     Step.CHECK_REPLICA: 0.5,
+    Step.CHECK_CONNECTIONS: 3.0,
     Step.CHECK_GUEST: 5.0,
     Step.END_HOLDS: 2.0,
     Step.SKIP_STOP: 1.0,
@@ -64,9 +68,11 @@ async def start_operation(
     """Start a `Run` with its supervisor. `earlier`: the id of an operation that goes on."""
     async with start_run(backend, journal, report, earlier) as run:
         supervisor = Supervisor(run)
+        renewing = asyncio.create_task(tend_dates(supervisor.run))
         try:
             yield supervisor.run
         finally:
+            await cancel(renewing)
             await supervisor.stop()
 
 
@@ -79,6 +85,8 @@ class Supervisor:
         self.edited: set[str] = set()
         self.caused: set[Action] = set()
         self.expectations = Expectations()
+        self.exclusions: dict[str, Exclusion] = {}
+        self.crashed: set[str] = set()
         self._aborts = Aborts(run.journal)
         self.ledger: GuestLedger | None = None
         self._entries = ExitStack()
@@ -120,6 +128,8 @@ class Supervisor:
         try:
             with ExitStack() as self._entries:
                 self.watch(each.vm for each in recalled.vms)
+                for supervised in self._vms.values():
+                    supervised.is_resumed = supervised.id not in recalled.tied
                 yield
         finally:
             self.run, self.safeguards, self._vms, self._entries = outer
@@ -215,8 +225,12 @@ class Supervisor:
         return self._aborts.has_hit(self.run.cluster, name)
 
     def forget_abort(self, vm: str) -> None:
-        """Leave this VM's aborted migration out of the result, since its move is repeated."""
-        self._vms[vm].forget_abort()
+        """Leave this VM's aborted migration out of the result, since its move is repeated. If its
+        guest was too busy, the next one gets auto-converge."""
+        if self._vms[vm].forget_abort() is AbortCause.UNTHROTTLED:
+            known = self.safeguards.forecasts
+            forecasts = tuple(after_stall(each) if each.vm == vm else each for each in known)
+            self.safeguards = replace(self.safeguards, forecasts=forecasts)
         if self.ledger is not None:
             self.ledger.forget_failures(vm)
 
@@ -299,6 +313,8 @@ class Supervisor:
             while asked is not self.run.cluster and not self.run.cluster.stale_pacemaker():
                 asked = self.run.cluster
                 if endangered := await self._endangered.find([*self._vms]):
+                    for supervised in filter(None, map(self._vms.get, endangered)):
+                        supervised.note_prediction(self._endangered.predicted)
                     self._begin_due_steps(endangered)
                 if exposed := await self._dependents.find(self.safeguards):
                     self._begin_due_steps(exposed)

@@ -17,11 +17,13 @@ from backends.analysis.moves.convergence import (
     explain_abort,
     first_pause_ms,
 )
+from backends.analysis.moves.estimate import can_throttle
+from backends.analysis.moves.exclusions import Exclusion
 from backends.analysis.moves.link import list_rivals
 from backends.analysis.moves.outcome import MoveOutcome, outcome_so_far
 from backends.analysis.op_history import calls, failed_migration, runs_on_after_failure
 from backends.model.change import Hold
-from backends.model.cluster import VM, Cluster, Migration, Phase, VMState
+from backends.model.cluster import VM, Cluster, Migration, Obstacle, Phase, VMState
 from backends.model.commands import guest_commands
 from backends.model.errors import CommandFailed, Refused, VmferryError, WorkflowFailed
 from backends.model.migration import DEFAULT_MAX_PAUSE_MS
@@ -43,11 +45,13 @@ from backends.operations.supervising.policy import (
     Situation,
     Step,
     WatchState,
+    find_exclusion,
     why_abort,
     why_guard,
 )
 from backends.operations.supervising.replicas import ReplicaWatch, is_disconnected_anyway
 from backends.operations.supervising.rescue.absence import has_died
+from backends.operations.supervising.rescue.connections import ask_connections
 from backends.operations.supervising.rescue.guard import guard_and_abort, guard_copy
 from backends.operations.supervising.rescue.jobs import NO_DOMAIN, end_copy
 from backends.operations.supervising.rescue.location import finish_arrivals
@@ -95,6 +99,8 @@ class SupervisedVM:
         """Whether the VM, if it is blocked, must no longer wait for the other copies."""
         self.recoveries = 0
         """How often a recovery was tried that no move has awaited."""
+        self.is_resumed = False
+        """See `Situation.is_resumed`."""
         self._state = WatchState.AT_REST
         self._replicas = replicas
         self._quiet = _QuietTime()
@@ -104,6 +110,8 @@ class SupervisedVM:
         self._calls = calls(vm)
         self._copy: Copy | None = None
         self._meter: CopyMeter | None = None
+        self._obstacles: tuple[Obstacle, ...] = ()
+        """Those that the VM had before its copy."""
 
         # What there is to report. A failure goes into the outcome of a move, or is a setback.
         self._claimant: _Claimant | None = None
@@ -159,9 +167,14 @@ class SupervisedVM:
             return [*self._setbacks]  # It has arrived in spite of the abort.
         return [Setback(abort.explanation, {}, is_cause=True), *self._setbacks]
 
-    def forget_abort(self) -> None:
-        """Count the last abort as no setback, since the move is repeated."""
-        self._last_abort = None
+    def forget_abort(self) -> AbortCause | None:
+        """Count the last abort as no setback, since the move is repeated. Return its cause."""
+        abort, self._last_abort = self._last_abort, None
+        return abort.cause if abort else None
+
+    def note_prediction(self, actions: tuple[Action, ...]) -> None:
+        """Keep what the scheduler plans instead of this VM's arrival."""
+        self._update_copy(predicted=actions)
 
     @property
     def is_being_aborted(self) -> bool:
@@ -197,6 +210,8 @@ class SupervisedVM:
         if migration is not None and migration.phase is Phase.COPYING:
             lasting = (each for each in cluster.migrations if each.vm not in ending)
             self._measure_copy(vm, migration, list_rivals(vm, migration, lasting))
+        else:
+            self._obstacles = vm.obstacles
         others = (r for r in cluster.records if r.resource == vm.id and r.run != self.run.life.run)
         return Situation(
             cluster=cluster,
@@ -208,9 +223,19 @@ class SupervisedVM:
             quiet_s=quiet_s,
             has_futile_holds=bool(self._list_futile_holds(cluster)),
             is_recovery_due=self.is_recovery_due,
+            is_resumed=self.is_resumed,
+            may_throttle=self._may_throttle(vm),
             belongs_to_another_operation=any(each.life is not Life.ABANDONED for each in others),
             running=running,
         )
+
+    def _may_throttle(self, vm: VM) -> bool:
+        """Return whether the VM's move can be repeated with auto-converge, which it now lacks."""
+        claim, safeguards = self.claim, self.run.safeguards
+        if claim is None or not claim.is_move or not self.claiming_run.terms.policy.tune:
+            return False
+        is_measured = any(each.vm == vm.id and each.worst for each in safeguards.forecasts)
+        return is_measured and vm.id not in safeguards.denied and can_throttle(vm)
 
     def _judge_state(
         self, vm: VM, migration: Migration | None, running: Collection[Step]
@@ -236,13 +261,15 @@ class SupervisedVM:
         """Sample the migration's progress, and note whether it has stalled or is too slow."""
         if self._copy is None or self._meter is None:
             resident_bytes = self._safeguard.resident_bytes if self._safeguard else None
-            self._copy = Copy(migration.source, first_pause_ms(vm))
+            self._copy = Copy(migration.source, first_pause_ms(vm), tolerated=self._obstacles)
             self._meter = CopyMeter(vm, resident_bytes)
         if len(rivals) < len(self._copy.rivals):
             self._meter.restart()
         self._meter.take(migration, self._copy.pause_ms)
         shared_with = self._copy.shared_with.union(each.vm for each in rivals)
-        self._update_copy(rivals=rivals, shared_with=shared_with)
+        tolerated = tuple(each for each in self._copy.tolerated if each in vm.obstacles)
+        self._update_copy(rivals=rivals, shared_with=shared_with, tolerated=tolerated)
+        self._update_copy(idle_s=self._meter.measure_idle_s(migration, time.monotonic()))
         self._update_copy(stalled_s=self._meter.stalled_s, is_too_slow=self._meter.is_too_slow)
 
     def _update_copy(self, **facts: Any) -> None:
@@ -286,6 +313,8 @@ class SupervisedVM:
                 return self._raise_pause(vm, migration, now.copy.pause_ms)
             case Step.CHECK_REPLICA if migration:
                 return self._check_replicas(migration)
+            case Step.CHECK_CONNECTIONS if migration:
+                return self._check_connections(vm, migration.source)
             case Step.CHECK_GUEST:
                 return self._check_guest(vm)
             case Step.RECOVER:
@@ -331,10 +360,14 @@ class SupervisedVM:
             beside = some_of(sorted(copy.shared_with))
             text = f"{self.id} is too slow beside {beside}, and will migrate alone afterwards"
             self.claiming_run.report(note(self.id, text))
+        exclusion = find_exclusion(now, copy, migration)
+        if exclusion is not None:
+            self.run.supervisor.exclusions[self.id] = exclusion
         self._update_copy(is_being_aborted=True)
         # The failure makes Pacemaker plan anew, which may endanger any other copy.
         self.run.supervisor.watch(each.vm for each in self.run.cluster.migrations)
-        self._last_abort = Abort(migration.target, cause, self._word_abort(migration, copy, cause))
+        explanation = self._word_abort(migration, copy, cause, exclusion)
+        self._last_abort = Abort(migration.target, cause, explanation)
         if step is Step.ABORT:
             return self._abort(now.vm, migration.source)
         self._enter_state(WatchState.GUARDING)
@@ -367,15 +400,18 @@ class SupervisedVM:
             what = with_reason(f"the migration of {self.id} could not be aborted", refusal.what)
             self._last_abort = replace(self._last_abort, explanation=WorkflowFailed(what))
 
-    def _word_abort(self, migration: Migration, copy: Copy, cause: AbortCause) -> WorkflowFailed:
+    def _word_abort(
+        self, migration: Migration, copy: Copy, cause: AbortCause, exclusion: Exclusion | None
+    ) -> WorkflowFailed:
         """Return the error that tells the operator why the migration was aborted."""
         aborted = f"the migration of {self.id} was aborted, because"
         if cause is AbortCause.STALE_REPLICA:
             return WorkflowFailed(
                 f"{aborted} {copy.stale_replica}", fix="repair DRBD: see `vmferry doctor`"
             )
-        if cause is AbortCause.TARGET_LOST:
-            return WorkflowFailed(f"{aborted} {migration.target} had left the cluster")
+        if exclusion is not None:
+            why = exclusion.describe(is_past=True)
+            return WorkflowFailed(f"{why}, so the migration of {self.id} was aborted")
         if cause is AbortCause.SHARED_LINK:
             beside = some_of(sorted(copy.shared_with))
             move = shlex.join(("vmferry", "move", self.id, migration.target or "NODE"))
@@ -440,6 +476,11 @@ class SupervisedVM:
             return []  # The abort could stop a guest.
         waiting = (each for each in self.run.cluster.migrations if each.phase is Phase.WAITING)
         return [each for each in waiting if each.vm in group.primaries]
+
+    async def _check_connections(self, vm: VM, source: str) -> None:
+        """Note for how long the target has not answered the migration."""
+        stuck = await ask_connections(self.run.backend, vm, source)
+        self._update_copy(silent_s=stuck.silent_s if stuck else 0.0)
 
     async def _check_guest(self, vm: VM) -> None:
         """Mark the blocked VM for immediate recovery if its guest has died."""

@@ -12,11 +12,12 @@ import time
 
 from msgspec import Struct
 
+from backends.analysis.moves.exclusions import is_lost
 from backends.analysis.op_history import last_operation
 from backends.backend import Backend
 from backends.journal.intents import RescueIntent
 from backends.journal.store import Journal
-from backends.model.cluster import LOST, VM, Cluster, NodeState
+from backends.model.cluster import LOST, VM, Cluster
 from backends.model.commands import guest_commands
 from backends.model.errors import CommandFailed, Refused, TimedOut, Unreachable, WorkflowFailed
 from backends.model.findings import Probe
@@ -25,6 +26,10 @@ from backends.model.text import with_reason
 from backends.operations.progress import ProgressCallback, Stage
 from backends.operations.sending.run import Run, start_run
 from backends.operations.states import require_vm
+from backends.operations.supervising.rescue.connections import (
+    ask_connections,
+    close_dead_connections,
+)
 from backends.operations.supervising.rescue.mode import RescueMode
 
 MIGRATION_OUT = "Outgoing migration"
@@ -70,11 +75,12 @@ async def ask_job(backend: Backend, node: str, domain: str) -> Job:
 
 
 async def require_job_control(backend: Backend, vm: VM, source: str) -> None:
-    """Raise `Refused` if libvirt on the source does not answer this login."""
+    """Raise `Refused` if libvirt on the source does not answer this login, unless that is because
+    the migration is stuck in its connections."""
     job = await ask_job(backend, source, vm.domain or vm.id)
     if vm.domain is not None and NO_DOMAIN in job.error:
         raise Refused("the guest has already switched over: let the migration finish")
-    if job.kind is None:
+    if job.kind is None and await ask_connections(backend, vm, source) is None:
         raise Refused(
             (
                 f"virsh on {source} does not show the migration of {vm.id}, so it could not be "
@@ -86,8 +92,11 @@ async def require_job_control(backend: Backend, vm: VM, source: str) -> None:
 
 async def end_copy(run: Run, vm: VM, source: str) -> None:
     """Abort the migration out of `source` as soon as libvirt has begun it, and again until it has
-    ended. Raises `WorkflowFailed` if the migration is still pending long after its timeout."""
+    ended. If its target no longer answers, close its connections instead. Raises `WorkflowFailed`
+    if the migration is still pending long after its timeout."""
     run = run.about(vm.id)
+    migration = run.cluster.migration(vm.id)
+    target = migration.target if migration else None
     said, said_at = "", 0.0
     end = time.monotonic() + (vm.migrate_to_timeout_s or 0) + run.backend.limit_s(OVERDUE_S)
     was_seen = was_accepted = False
@@ -102,14 +111,20 @@ async def end_copy(run: Run, vm: VM, source: str) -> None:
                 "and is still pending after its timeout",
                 fix=f"check Pacemaker and libvirt on {source}, then run `vmferry abort {vm.id}`",
             )
+        if await close_dead_connections(run, vm, source, target):
+            was_accepted = True
+            if await run.until(has_ended, within_s=ABORT_AGAIN_S):
+                return
         job = await ask_job(run.backend, source, vm.domain or vm.id)
         if job.kind == MIGRATION_OUT:
             was_seen = True
             was_accepted = await abort_job(run, vm, source)
             if was_accepted and await run.until(has_ended, within_s=ABORT_AGAIN_S):
                 return
-        elif was_accepted or (was_seen and job.kind is not None):
+        elif (was_accepted or was_seen) and job.kind is not None:
             return  # Pacemaker has yet to notice the end.
+        elif was_accepted and await ask_connections(run.backend, vm, source) is None:
+            return  # Likewise, though the domain is gone, or libvirt is silent.
         else:
             text, now = _explain_wait(vm, source, job), time.monotonic()
             if text != said or now > said_at + REPORT_EVERY_S:
@@ -128,16 +143,15 @@ async def abort_forgotten_job(run: Run, intent: RescueIntent) -> None:
     """
     cluster = run.cluster
     vm = require_vm(cluster, intent.vm)
-    source, target = cluster.node(intent.source or ""), cluster.node(intent.target or "")
+    source = cluster.node(intent.source or "")
     if source is None or source.state in LOST:
         return
     pending = {op.task for op in vm.history if op.pending and op.node == source.name}
     if pending != {"monitor"}:
         return
-    seems_lost = target is not None and target.state in (NodeState.UNCLEAN, NodeState.OFFLINE)
-    is_target_lost = seems_lost and cluster.quorum is not False  # A minority cannot tell.
-    if not is_target_lost and intent.kind != RescueMode.ABORT:
+    if not is_lost(cluster, intent.target) and intent.kind != RescueMode.ABORT:
         return  # The guest may still arrive.
+    await close_dead_connections(run, vm, source.name, intent.target)
     job = await ask_job(run.backend, source.name, vm.domain or vm.id)
     if job.kind == MIGRATION_OUT:
         await abort_job(run.about(vm.id), vm, source.name)

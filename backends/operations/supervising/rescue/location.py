@@ -29,6 +29,7 @@ from backends.operations.supervising.rescue.absence import (
     is_absent_everywhere,
     nodes_in_doubt,
 )
+from backends.operations.supervising.rescue.connections import close_dead_connections
 from backends.operations.supervising.rescue.jobs import (
     MIGRATION_OUT,
     REPORT_EVERY_S,
@@ -193,7 +194,11 @@ async def _finish_leftover_job(run: Run, intent: RescueIntent, *, aborts_job: bo
     while (source := run.cluster.node(intent.source or "")) and source.state not in LOST:
         vm = require_vm(run.cluster, intent.vm)
         job = await ask_job(run.backend, source.name, vm.domain or vm.id)
-        if job.kind != MIGRATION_OUT or is_copying(vm, source.name):
+        if job.kind not in (MIGRATION_OUT, None) or is_copying(vm, source.name):
+            return
+        if await close_dead_connections(run, vm, source.name, intent.target):
+            continue
+        if job.kind is None:
             return
         await require_maintenance(run.backend, vm.id)
         target, now = run.cluster.node(intent.target or ""), time.monotonic()

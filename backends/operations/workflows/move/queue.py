@@ -25,7 +25,7 @@ from backends.model.errors import (
     WorkflowFailed,
     join_errors,
 )
-from backends.model.migration import Estimate
+from backends.model.migration import THROTTLE_TEXT, Estimate
 from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.outcome import AbortCause
@@ -100,12 +100,15 @@ class MoveQueue(QueueControl):
         """The queue at the time of the last write."""
         self._meter = LinkMeter()
         self._starved: set[str] = set()
-        """The VMs whose copies were aborted because they shared the link."""
+        """The VMs whose copies were aborted, and are repeated with the link to themselves."""
+        self._throttled: set[str] = set()
+        """Those of them that are repeated with auto-converge."""
         self._forecasts: dict[str, Estimate] = {}
 
     def add(self, moves: Sequence[Move]) -> None:
         """Append moves. Raises `Refused` if the queue already has one of the VMs."""
         self._append(moves)
+        self._throttled -= {move.vm for move in moves}
         self._patience = Patience()
 
     async def run(self, run: Run, moves: Collection[Move] | None = None) -> None:
@@ -463,15 +466,21 @@ class MoveQueue(QueueControl):
             self.halt(self._state.stopped)
 
     def on_abort(self, vm: str, error: MigrationAborted, cause: AbortCause) -> bool:
-        """Queue a move again that had to give up the link, and go on without one that cannot finish
-        even alone. Return whether it is to be repeated."""
-        if cause is AbortCause.SHARED_LINK and self.may_retry(vm) and vm not in self._aborting:
+        """Queue a move again that had to give up the link, or whose guest has to be throttled. Go
+        on without one that cannot finish even then. Return whether it is to be repeated."""
+        is_wanted = self._state.stopped is None and vm not in self._aborting
+        throttles = cause is AbortCause.UNTHROTTLED and vm not in self._throttled
+        if is_wanted and (throttles or (cause is AbortCause.SHARED_LINK and self.may_retry(vm))):
             self._starved.add(vm)
+            if throttles:
+                self._throttled.add(vm)
+                text = f"{vm} is too busy, and will migrate again with {THROTTLE_TEXT}"
+                self._report(note(vm, text))
             item = self._as_sent.item(vm)
             self._update_item(replace(item, state=ItemState.QUEUED, text=""))
             self._set_pace([each.vm for each in self._state.ready])
             return True
-        may_go_on = cause in (AbortCause.SHARED_LINK, AbortCause.HOPELESS)
+        may_go_on = cause in (AbortCause.SHARED_LINK, AbortCause.UNTHROTTLED, AbortCause.HOPELESS)
         self._fail_move(vm, error, may_go_on=may_go_on)
         if self._state.ready and self._state.stopped is None:
             self._report(note(vm, f"{error.what}; moving the other VMs"))

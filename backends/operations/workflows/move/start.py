@@ -23,7 +23,7 @@ from backends.model.text import all_of
 from backends.operations.checks.bystanders import find_dependents
 from backends.operations.checks.feasibility import find_busy
 from backends.operations.checks.side_effects import predict_side_effects
-from backends.operations.progress import Stage
+from backends.operations.progress import Progress, Stage
 from backends.operations.sending.run import Run
 from backends.operations.states import require_vm
 
@@ -69,7 +69,9 @@ async def send_moves(
     verdicts = [plan.verdict for plan in plans]
     run = _with_confirmed_risks(run, verdicts, targets)
     for vm, node in targets.items():
-        run.about(vm).say(Stage.PREPARING, f"moving {vm} to {node}")
+        run.about(vm).say(Stage.PREPARING, f"moving {vm} to {node}", is_detail=len(targets) > 1)
+    if len(targets) > 1:
+        run.report(Progress("", Stage.PREPARING, f"moving {_describe_targets(targets)}"))
     edits = [*list_move_edits(run.cluster, targets, keep=permanent)]
     try:
         if silence := (await run.backend.wait_for_answer()).stale_pacemaker():
@@ -91,6 +93,14 @@ async def send_moves(
             for entry in run.entries:
                 entry.close(f"not sent: {error.what}", End.NOT_MOVED)
         raise
+
+
+def _describe_targets(targets: Mapping[str, str]) -> str:
+    """Return a text such as `web1 and web2 to bravo; db1 to charlie`."""
+    return "; ".join(
+        f"{all_of(vm for vm in targets if targets[vm] == node)} to {node}"
+        for node in dict.fromkeys(targets.values())
+    )
 
 
 def _with_confirmed_risks(run: Run, verdicts: Sequence[Verdict], moved: Collection[str]) -> Run:

@@ -1,0 +1,123 @@
+"""Tell whether a node can keep a VM, and if not, why. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from enum import Enum, auto
+
+from msgspec import Struct
+
+from backends.analysis.constraints import list_bans_in_force
+from backends.model.cluster import VM, Cluster, Node, NodeState, Obstacle
+from backends.model.plan import Action, ActionKind
+
+_STOPS = (ActionKind.STOP, ActionKind.RESTART, ActionKind.RECOVER, ActionKind.DEMOTE)
+
+
+class Reason(Enum):
+    """Why a node cannot keep a VM."""
+
+    LOST = auto()
+    SILENT = auto()
+    """It takes no more of a migration's memory. Only the source's connections show that."""
+    PENDING = auto()
+    """Its Pacemaker is stopped, or has not joined yet. A change of DC can look like that."""
+    SHUTDOWN = auto()
+    STANDBY = auto()
+    MAINTENANCE = auto()
+    BAN = auto()
+    OBSTACLE = auto()
+    """Its health, a constraint or a rule, a failure there, or a lack of capacity."""
+    SERVICE = auto()
+    """Pacemaker is about to stop a service there, such as the storage."""
+
+
+_TEXTS = {
+    Reason.LOST: ("{node} has left the cluster", "{node} was lost"),
+    Reason.SILENT: ("{node} is not responding", "{node} stopped responding to the migration"),
+    Reason.PENDING: ("{node} has left the cluster", "{node} had left the cluster"),
+    Reason.SHUTDOWN: ("{node} is leaving the cluster", "{node} was leaving the cluster"),
+    Reason.STANDBY: ("{node} is in standby", "{node} was in standby"),
+    Reason.MAINTENANCE: ("{node} is in maintenance mode", "{node} was in maintenance mode"),
+    Reason.BAN: ("{vm} is banned from {node}", "{vm} was banned from {node}"),
+    Reason.OBSTACLE: ("{node} cannot run {vm} ({detail})", "{node} could not run {vm} ({detail})"),
+    Reason.SERVICE: ("{detail} has to stop on {node}", "{detail} had to stop on {node}"),
+}
+"""In the present, and in the past."""
+
+
+class Exclusion(Struct, frozen=True):
+    """One thing that keeps a VM off a node."""
+
+    vm: str
+    node: str
+    reason: Reason
+    detail: str = ""
+    """The text of the obstacle, or the id of the service."""
+
+    @property
+    def is_certain(self) -> bool:
+        """Whether it holds whatever else the scheduler plans. An obstacle may not: the VM that is
+        in the way may be leaving, and a move's constraint outweighs a yellow health."""
+        return self.reason not in (Reason.OBSTACLE, Reason.SERVICE)
+
+    def describe(self, *, is_past: bool = False) -> str:
+        """Return a clause such as `bravo is in standby`."""
+        return _TEXTS[self.reason][is_past].format(vm=self.vm, node=self.node, detail=self.detail)
+
+
+def why_cannot_keep(
+    cluster: Cluster,
+    vm: VM,
+    node: str,
+    *,
+    tolerated: Collection[Obstacle] = (),
+    actions: Collection[Action] = (),
+) -> Exclusion | None:
+    """Return why Pacemaker would not let the VM run on this node; `None` if nothing is known.
+
+    A certain reason comes before any other. `tolerated`: obstacles in spite of which the scheduler
+    has chosen the node. `actions`: what it plans now, if it has been asked.
+    """
+    if (reason := _judge_node(cluster.node(node))) is not None:
+        return Exclusion(vm.id, node, reason)
+    if any(ban.node == node for ban in list_bans_in_force(cluster, vm)):
+        return Exclusion(vm.id, node, Reason.BAN)
+    for obstacle in vm.obstacles:
+        if obstacle.node == node and not obstacle.is_preference and obstacle not in tolerated:
+            return Exclusion(vm.id, node, Reason.OBSTACLE, obstacle.reason)
+    for service in _list_stopping_services(cluster, node, actions):
+        return Exclusion(vm.id, node, Reason.SERVICE, service)
+    return None
+
+
+def is_lost(cluster: Cluster, node: str | None) -> bool:
+    """Return whether the cluster has lost this node. Only a partition with quorum can tell."""
+    known = cluster.node(node or "")
+    return known is not None and _judge_node(known) is Reason.LOST and cluster.quorum is not False
+
+
+def _judge_node(node: Node | None) -> Reason | None:
+    """Return why the node takes no VM at all."""
+    if node is None or node.state in (NodeState.UNCLEAN, NodeState.OFFLINE):
+        return Reason.LOST
+    if node.shutting_down:
+        return Reason.SHUTDOWN
+    if node.standby or node.state is NodeState.STANDBY:
+        return Reason.STANDBY
+    if node.maintenance or node.state is NodeState.MAINTENANCE:
+        return Reason.MAINTENANCE
+    return Reason.PENDING if node.state is NodeState.PENDING else None
+
+
+def _list_stopping_services(
+    cluster: Cluster, node: str, actions: Collection[Action]
+) -> Iterator[str]:
+    """Yield the services that the actions interrupt on this node. One that only moves away with a
+    VM, such as its address, is none of them."""
+    for action in actions:
+        resource = cluster.resource(action.primitive)
+        if resource is None or resource.is_fence_device or action.is_blocked:
+            continue
+        if action.kind in _STOPS and (action.source or action.target) == node:
+            yield resource.id
