@@ -114,7 +114,7 @@ class VmferryApp(App[None]):
         Binding("ctrl+q", "quit", "Quit", id="quit.always", show=False, priority=True,
                 tooltip="Quit from any screen"),
         Binding("ctrl+c", "interrupt", "Quit", id="quit.interrupt", show=False, priority=True,
-                tooltip="Wait and quit; twice, quit at once. Copies selected text instead"),
+                tooltip="Wait for migrations and quit; if text is selected, copy it instead"),
     ]  # fmt: skip
 
     mouse_released = var(False)

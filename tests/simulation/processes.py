@@ -162,7 +162,7 @@ def own_machines(home: Path) -> Iterator[None]:
         "time.thread_time": lambda: 0.0,
         "os.fsync": lambda _: None,
         "tui.cli.group.is_known_host": lambda *_: False,
-        "tui.cli.context.on_termination": lambda *_, **__: None,
+        "tui.cli.context.on_termination": lambda *_: None,
     }
     with ExitStack() as patches:
         patches.enter_context(patch.dict(os.environ, environment | {"HOME": str(home)}, clear=True))

@@ -78,7 +78,7 @@ def run(coroutine: Coroutine[Any, Any, T], *, changes_cluster: bool = False) -> 
     async def stoppable() -> T:
         task = asyncio.current_task()
         assert task is not None
-        on_termination(task.cancel, takes_ctrl_c=changes_cluster)
+        on_termination(task.cancel, task.cancel if changes_cluster else None)
         return await coroutine
 
     end_loading()

@@ -71,7 +71,7 @@ async def _until_left(app: VmferryApp) -> None:
     # A task of its own, so that the guests do not depend on a broken app's closing.
     supervising = asyncio.create_task(supervise_without_screen(app, lines.put_nowait))
     watching = asyncio.create_task(_watch_terminal(app))
-    on_termination(app.interrupt, on_hang_up=app.hang_up)
+    on_termination(app.hang_up, app.interrupt)
     loop = asyncio.get_running_loop()
     with textual_output(on_lost=partial(loop.call_soon_threadsafe, app.hang_up)) as terminal:
         try:
@@ -104,6 +104,8 @@ async def _wait_for_supervision(
     supervising.add_done_callback(lambda _: lines.put_nowait(""))
     try:
         while line := await lines.get():
+            if app.must_leave.is_set():
+                terminal.write("\r")  # The terminal has written ^C.
             _print(terminal, [line])
         await supervising
     finally:

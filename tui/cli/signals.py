@@ -3,45 +3,37 @@
 from __future__ import annotations
 
 import asyncio
-import math
 import signal
 from collections.abc import Callable
 
-_REPEATED_WITHIN_S = 1.0
-"""timeout(1) sends SIGTERM to its command, and then again to the whole process group."""
+_SAME_EVENT_S = 0.5
+"""timeout(1) sends SIGTERM twice. systemd sends it with SIGHUP, which may be delivered first."""
 
 
 def on_termination(
-    interrupt: Callable[[], object],
-    *,
-    on_hang_up: Callable[[], object] | None = None,
-    takes_ctrl_c: bool = True,
+    wind_down: Callable[[], object], interrupt: Callable[[], object] | None = None
 ) -> None:
-    """Call `interrupt` in the running loop for each request to end. The first one asks vmferry to
-    wind down, and a further one to leave at once.
+    """Call `wind_down` in the running loop at the first SIGHUP or SIGTERM. Call `interrupt` at each
+    Ctrl-C, and at each SIGTERM that follows an earlier signal.
 
-    A hang-up is never a further request. A closed terminal causes two, and systemd sends one after
-    SIGTERM. `on_hang_up` takes its place if the first request may also come by another way. A
-    signal that is ignored stays ignored, as `nohup` needs it.
-
-    Without `takes_ctrl_c`, SIGINT is left to Python, which can also interrupt blocking code.
+    Without `interrupt`, Ctrl-C is left to Python, which can also break into blocking code. A
+    further SIGHUP does nothing, since a closed terminal causes two. A signal that is ignored stays
+    ignored, as `nohup` needs it.
     """
     loop = asyncio.get_running_loop()
-    heard_at: dict[signal.Signals, float] = {}
+    first_at: float | None = None
 
     def hear(number: signal.Signals) -> None:
-        if number is signal.SIGHUP and heard_at:
-            return
-        since_s = loop.time() - heard_at.get(number, -math.inf)
-        if number is signal.SIGTERM and since_s < _REPEATED_WITHIN_S:
-            return
-        heard_at[number] = loop.time()
-        if number is signal.SIGHUP and on_hang_up is not None:
-            on_hang_up()
-        else:
+        nonlocal first_at
+        is_first = first_at is None
+        if first_at is None:
+            first_at = loop.time()
+        is_insistent = number is signal.SIGTERM and loop.time() - first_at > _SAME_EVENT_S
+        if interrupt is not None and (number is signal.SIGINT or is_insistent):
             interrupt()
+        elif is_first:
+            wind_down()
 
-    numbers = [signal.SIGHUP, signal.SIGTERM, *([signal.SIGINT] if takes_ctrl_c else [])]
-    for number in numbers:
+    for number in (signal.SIGHUP, signal.SIGTERM, *([signal.SIGINT] if interrupt else [])):
         if signal.getsignal(number) is not signal.SIG_IGN:
             loop.add_signal_handler(number, hear, number)

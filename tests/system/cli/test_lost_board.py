@@ -86,12 +86,11 @@ def test_a_bug_costs_no_supervision_and_shows_no_variables(home, part):
         assert "raise ZeroDivisionError" in text and TYPED not in text
 
 
-@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-def test_the_wait_without_a_screen_can_be_ended(home, number):
+def test_the_wait_without_a_screen_can_be_ended(home):
     with migrating(home) as terminal:
         terminal.process.send_signal(signal.SIGHUP)
         terminal.until_writes("will start nothing new")
-        terminal.process.send_signal(number)
+        terminal.process.send_signal(signal.SIGINT)
         assert terminal.end() == 130
     assert "web1 still has on-fail=block" in terminal.written
     assert read_cluster(home) == LEFT
@@ -153,12 +152,11 @@ async def test_a_command_rescues_a_copy_that_fails_after_a_hang_up(home):
     assert "Traceback" not in (home / "log").read_text()
 
 
-@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-def test_the_wait_of_a_command_can_be_ended(home, number):
+def test_the_wait_of_a_command_can_be_ended(home):
     with migrating_by_command(home) as terminal:
         terminal.process.send_signal(signal.SIGHUP)
         terminal.until_writes("will start nothing new")
-        terminal.process.send_signal(number)
+        terminal.process.send_signal(signal.SIGINT)
         assert terminal.end() == 130
     assert "web1 still has on-fail=block" in terminal.written
     assert read_cluster(home) == LEFT

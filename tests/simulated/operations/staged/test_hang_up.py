@@ -66,9 +66,10 @@ def with_dependent() -> SimulatedBackend:
         [signal.SIGHUP, signal.SIGHUP],
         [signal.SIGTERM, signal.SIGTERM],
         [signal.SIGTERM, signal.SIGHUP],
+        [signal.SIGHUP, signal.SIGTERM],
         [signal.SIGINT, signal.SIGHUP],
     ],
-    ids=["Ctrl-C", "closed terminal", "timeout", "systemd", "Ctrl-C, then closed"],
+    ids=["Ctrl-C", "closed terminal", "timeout", "systemd", "reordered", "Ctrl-C, then closed"],
 )
 def test_the_last_line_says_where_the_vm_has_arrived(run_until_copy, signals):
     backend = with_dependent()
@@ -80,10 +81,13 @@ def test_the_last_line_says_where_the_vm_has_arrived(run_until_copy, signals):
     assert not end_of(backend).records and not backend.world.state.constraints
 
 
-@pytest.mark.parametrize("apart_s", [0, 0.1, 5])
-def test_a_second_ctrl_c_leaves_and_names_the_dependent(run_until_copy, apart_s):
+@pytest.mark.parametrize(
+    ("signals", "apart_s"),
+    [(TWICE, 0), (TWICE, 0.1), (TWICE, 5), ((signal.SIGHUP, signal.SIGTERM), 5)],
+)
+def test_a_second_request_leaves_and_names_the_dependent(run_until_copy, signals, apart_s):
     backend = with_dependent()
-    ended = run_until_copy(backend, "move web1 bravo --yes", TWICE, apart_s)
+    ended = run_until_copy(backend, "move web1 bravo --yes", signals, apart_s)
     assert ended.code == 130 and end_of(backend).migrations
     assert "continues to migrate web1" in ended.err
     assert "web1 still has on-fail=block" in ended.err
