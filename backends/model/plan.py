@@ -29,6 +29,8 @@ class Edit(Struct, frozen=True):
     """The VMs that the edit is to move, whatever their stickiness."""
     targets: tuple[str, ...] = ()
     """The node for each of them."""
+    expires: bool = False
+    """Whether a temporary meta attribute gets an end date."""
 
 
 class Command(Struct, frozen=True, omit_defaults=True):

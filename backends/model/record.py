@@ -21,6 +21,8 @@ SIGN_EVERY_S = 5.0
 """How often a running operation gives a sign of life."""
 ABANDONED_AFTER_S = 20.0
 """An operation without a sign of life for this long counts as abandoned."""
+RENEWED_WITHIN_S = 90.0
+"""A running operation moves the end date of its settings on once that is this near."""
 
 
 class Life(StrEnum):
@@ -55,6 +57,11 @@ class Setting(Struct, frozen=True):
     @property
     def key(self) -> tuple[str, str | None]:
         return self.name, self.operation
+
+    @property
+    def is_apart(self) -> bool:
+        """Whether it stands in a set of its own."""
+        return self.place is not None or self.until is not None
 
 
 class Unreadable(Struct, frozen=True):
@@ -93,8 +100,10 @@ class Record(Struct, frozen=True):
     """The preference that is put back in place of the constraint of its move."""
     bans: tuple[str, ...] = ()
     """The ids of the bans of its move. They are not stored in the record, but end with it."""
+    bans_until: str | None = None
+    """When Pacemaker ends those bans by itself."""
     has_expired: bool = False
-    """Whether `until` has passed. The settings with that date are then no longer in force."""
+    """Whether the end date of its settings has passed, so that they are no longer in force."""
 
     @property
     def key(self) -> tuple[str, str]:
@@ -107,8 +116,9 @@ class Record(Struct, frozen=True):
 
     @property
     def until(self) -> str | None:
-        """When Pacemaker ends those of its settings that have a date."""
-        return min(filter(None, (each.until for each in self.settings)), default=None)
+        """When Pacemaker ends those of its settings and bans that have a date."""
+        ends = (self.bans_until, *(each.until for each in self.settings))
+        return min(filter(None, ends), default=None)
 
     @property
     def in_force(self) -> tuple[Setting, ...]:
@@ -141,7 +151,7 @@ def format_date(at: float) -> str:
 
 def at_time(record: Record, now: float) -> Record:
     """Return the record as it is at these epoch seconds of the cluster's clock."""
-    has_expired = record.until is not None and record.until <= format_date(now)
+    has_expired = any(each.until and each.until <= format_date(now) for each in record.settings)
     return replace(record, has_expired=True) if has_expired else record
 
 
@@ -169,7 +179,8 @@ def describe_settings(record: Record) -> str:
     constraint = f"the constraint for {record.prefers}" if record.prefers else ""
     if record.displaced is not None:
         constraint += f" in place of the one for {record.displaced.node or 'other nodes'}"
-    bans = (f"the ban {name}" for name in record.bans)
+    until = f" until {record.bans_until}" if record.bans_until else ""
+    bans = (f"the ban {name}{until}" for name in record.bans)
     return ", ".join(dict.fromkeys(filter(None, (*words, constraint, *bans)))) or "its record"
 
 

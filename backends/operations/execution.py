@@ -149,6 +149,7 @@ async def safe_path(
             await protect_permanently(run)
             yield run
             await check.settle()
+        await run.remove_expired()
 
 
 def _with_consent(run: Run, proposal: AnyProposal, consent: Consent) -> Run:

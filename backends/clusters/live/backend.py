@@ -148,6 +148,9 @@ class LiveBackend(Backend):
     def list_missing_ssh_lines(self) -> list[str]:
         return self._host_pool.list_missing_lines()
 
+    def read_clock(self) -> float:
+        return time.time() + self._pacemaker_watcher.reading.ahead_s
+
     async def show_life(self, run: str, *, is_running: bool) -> None:
         await self._signs.give(run, is_running=is_running)
 

@@ -1,8 +1,9 @@
-"""Parses a node's answers: all that Pacemaker knows at one moment. Pure."""
+"""Parses a node's answers: all that Pacemaker knows at one moment."""
 
 from __future__ import annotations
 
 import re
+import time
 
 from msgspec import Struct
 
@@ -15,6 +16,7 @@ from backends.model.replace import replace
 from backends.pacemaker.agents import Agents
 from backends.pacemaker.cib.parser import Cib, parse_cib
 from backends.pacemaker.cluster import build_cluster
+from backends.pacemaker.dates import Clock
 from backends.pacemaker.status import Status, parse_status
 from backends.pacemaker.xml import cib_version, parse
 
@@ -36,6 +38,8 @@ class PacemakerState(Struct, frozen=True):
     """Whether status and CIB are of the same version."""
     attempts: int = 1
     """How often the node was asked for it."""
+    ahead_s: float = 0.0
+    """By how much the node's clock is ahead of ours, to within a few seconds."""
 
 
 def parse_state(
@@ -55,7 +59,10 @@ def parse_state(
         _require_success(mon, where, "crm_mon")  # cibadmin would only say that nothing runs
     # The CIB first: if ACLs hide parts of it, its error says so, while crm_mon only fails on it.
     _require_success(query, where, "cibadmin")
-    cib = parse_cib(query.stdout, agents=agents, before=before.cib if before else None)
+    said = answers.get("clock", no_answer).stdout.strip()
+    clock = Clock(float(said)) if said.isdigit() else Clock()
+    ahead_s = clock.now_s - time.time()
+    cib = parse_cib(query.stdout, agents=agents, clock=clock, before=before.cib if before else None)
     _require_success(mon, where, "crm_mon")
     status = parse_status(mon.stdout)
     header = answers.get("version", no_answer)
@@ -67,7 +74,7 @@ def parse_state(
     cluster = replace(build_cluster(status, cib, agents), shell=shell)
     if before is not None:
         cluster = _reuse_unchanged_vms(cluster, before.cluster)
-    return PacemakerState(where, status, cib, query.stdout, cluster, proven)
+    return PacemakerState(where, status, cib, query.stdout, cluster, proven, ahead_s=ahead_s)
 
 
 def _reuse_unchanged_vms(cluster: Cluster, before: Cluster) -> Cluster:

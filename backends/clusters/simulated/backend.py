@@ -118,6 +118,9 @@ class SimulatedBackend(Backend):
         """Publish the current state."""
         self._catch_up()
 
+    def read_clock(self) -> float:
+        return self.world.state.now
+
     async def show_life(self, run: str, *, is_running: bool) -> None:
         if is_running:
             self.world.state.signs[run] = time.monotonic()

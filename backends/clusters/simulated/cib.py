@@ -10,6 +10,7 @@ from functools import lru_cache
 
 from lxml import etree
 
+from backends.clusters.simulated import temporary
 from backends.clusters.simulated.op_history import MONITOR
 from backends.clusters.simulated.probes import config_file, is_valid_in_xml
 from backends.clusters.simulated.resources import FENCING, instance_of
@@ -17,6 +18,7 @@ from backends.clusters.simulated.state import Guest, Host, Location, MiB, State
 from backends.clusters.simulated.xml_text import write_element
 from backends.model.cluster import ConstraintKind, Operation
 from backends.model.shutdown import SHUTDOWN
+from backends.pacemaker.cib import end_dates
 
 _MONITORED_EVERY_MS = 10_000
 _VM_AGENT = {"class": "ocf", "provider": "heartbeat", "type": "VirtualDomain"}
@@ -188,10 +190,18 @@ def _write_meta(state: State, resource: str) -> Iterator[str]:
     ordinary, *further = list_meta_sets(state, resource).items()
     yield _write_set("meta_attributes", *ordinary)
     for set_id, pairs in further:
-        written = []
-        for key, value in pairs.items():
-            written.append(_write_pair(f"{set_id}-{key.removeprefix('vmferry-')}", key, value))
-        yield write_element("meta_attributes", {"id": set_id, "score": "INFINITY"}, written)
+        if temporary.OPERATION not in pairs:
+            yield _write_own_set(set_id, pairs)
+
+
+def _write_own_set(set_id: str, pairs: Mapping[str, str]) -> str:
+    """Return a record, or a set with a temporary value."""
+    written = []
+    if (end := pairs.get(end_dates.END)) is not None:
+        written.append(etree.tostring(end_dates.make_rule(set_id, end), encoding="unicode"))
+    for key, value in temporary.list_values(pairs).items():
+        written.append(_write_pair(f"{set_id}-{key.removeprefix('vmferry-')}", key, value))
+    return write_element("meta_attributes", {"id": set_id, "score": "INFINITY"}, written)
 
 
 def list_meta_sets(state: State, name: str) -> dict[str, Mapping[str, str]]:
@@ -200,12 +210,14 @@ def list_meta_sets(state: State, name: str) -> dict[str, Mapping[str, str]]:
     meta = state.meta.get(name, {}) if guest is None else _list_meta(guest)
     if not further:
         return {f"{name}-meta": dict(meta)}
-    elsewhere = {key for pairs in further.values() for key in pairs}
+    elsewhere = {
+        key for pairs in further.values() if temporary.EXPIRED not in pairs for key in pairs
+    }
     sets: dict[str, Mapping[str, str]] = {f"{name}-meta": _without(meta, elsewhere)}
     for set_id, pairs in further.items():
-        sets[set_id] = {
-            k: meta.get(k, v) for k, v in pairs.items() if k in meta or k not in ACTED_ON
-        }
+        if temporary.EXPIRED not in pairs:
+            pairs = {k: meta.get(k, v) for k, v in pairs.items() if k in meta or k not in ACTED_ON}
+        sets[set_id] = pairs
     return sets
 
 
@@ -265,12 +277,12 @@ def _write_vm(state: State, guest: Guest) -> str:
     children = [
         _write_set("instance_attributes", f"{guest.id}-params", parameters),
         *_write_meta(state, guest.id),
-        write_element("operations", {}, _write_operations(guest)),
+        write_element("operations", {}, _write_operations(state, guest)),
     ]
     return write_element("primitive", words, children)
 
 
-def _write_operations(guest: Guest) -> Iterator[str]:
+def _write_operations(state: State, guest: Guest) -> Iterator[str]:
     interval = f"{_MONITORED_EVERY_MS // 1000}s"
     yield write_element("op", {"interval": interval, "id": f"{guest.id}-monitor", "name": MONITOR})
     for name, timeout_s, on_fail in (
@@ -280,12 +292,14 @@ def _write_operations(guest: Guest) -> Iterator[str]:
     ):
         tuning = guest.tuning if name == "migrate_to" else {}
         lasting = guest.migration_parameters if name == "migrate_to" else {}
-        if timeout_s is None and on_fail is None and not tuning and not lasting:
+        own = state.records.get(guest.id, {}).items()
+        blocks = [_write_own_set(*each) for each in own if each[1].get(temporary.OPERATION) == name]
+        if timeout_s is None and on_fail is None and not (tuning or lasting or blocks):
             continue  # The defaults need no element.
         words = {"id": guest.operation_id(name), "name": name, "interval": "0s"}
         if timeout_s is not None:
             words["timeout"] = f"{timeout_s:g}s"
-        if on_fail is not None:
+        if on_fail is not None and name not in guest.blocks_by_set:
             words["on-fail"] = on_fail
         sets = [
             _write_set("instance_attributes", f"{words['id']}-parameters", lasting),
@@ -293,7 +307,7 @@ def _write_operations(guest: Guest) -> Iterator[str]:
                 "instance_attributes", f"vmferry-{guest.id}-tuning", tuning, score="INFINITY"
             ),
         ]
-        yield write_element("op", words, sets)
+        yield write_element("op", words, [*sets, *blocks])
 
 
 def write_location(location: Location) -> str:

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from datetime import datetime
 from xml.etree.ElementTree import Element, SubElement, fromstring, tostring
 
 from lxml import etree
 
-from backends.clusters.simulated import cib, domains
+from backends.clusters.simulated import cib, domains, temporary
 from backends.clusters.simulated.state import Guest, Location, State
 from backends.model.cluster import ConstraintKind
 from backends.pacemaker.config.nvpairs import score_of
@@ -103,14 +103,15 @@ def patch(state: State, diff: Element) -> dict[str, dict[str, str | None]]:
     changed.extend(fromstring(etree.tostring(each)) for each in locations.values())
     found |= {guest.id: {} for guest in _preferences(state, changed) or ()}
     for name, element in opened.items():
-        before, after = _read_meta(cib.resource_element(state, name)), _read_meta(element)
+        before, after = (
+            _read_in_force(each, state.now) for each in (cib.resource_element(state, name), element)
+        )
         found[name] = {k: after.get(k) for k in cib.ACTED_ON if after.get(k) != before.get(k)}
-        sets = (each for each in element.iterfind("meta_attributes") if each.get("score"))
-        further = {each.get("id", ""): _read_meta(each, ".") for each in sets}
+        further = temporary.read_sets(element, state.now)
         state.records = {k: v for k, v in {**state.records, name: further}.items() if v}
         if (guest := state.guests.get(name)) is not None:
             _set_parameters(guest, cib.resource_element(state, name), element)
-            _replace_operations(guest, element)
+            _replace_operations(guest, element, state.now)
     return found
 
 
@@ -123,9 +124,15 @@ def as_patch(scope: str, element: Element) -> Element:
     return diff
 
 
-def _read_meta(element: etree._Element, sets: str = "meta_attributes") -> dict[str, str]:
-    pairs = element.iterfind(f"{sets}/nvpair")
+def _read_pairs(sets: Iterable[etree._Element]) -> dict[str, str]:
+    pairs = (pair for each in sets for pair in each.iterfind("nvpair"))
     return {pair.get("name", ""): pair.get("value", "") for pair in pairs}
+
+
+def _read_in_force(parent: etree._Element, now: float) -> dict[str, str]:
+    """Return the meta attributes of a resource or an operation."""
+    sets = parent.iterfind("meta_attributes")
+    return _read_pairs(each for each in sets if not temporary.has_ended(each, now))
 
 
 def _change_element(element: etree._Element | None, change: Element) -> None:
@@ -187,20 +194,37 @@ def _delete_rule(state: State, name: str) -> Iterator[Guest]:
 
 
 def _set_parameters(guest: Guest, before: etree._Element, after: etree._Element) -> None:
-    old, new = (_read_meta(each, "instance_attributes") for each in (before, after))
+    old, new = (_read_pairs(each.iterfind("instance_attributes")) for each in (before, after))
     guest.parameters = {k: v for k, v in new.items() if k in guest.parameters or old.get(k) != v}
 
 
-def _replace_operations(guest: Guest, primitive: etree._Element) -> None:
+def _replace_operations(guest: Guest, primitive: etree._Element, now: float) -> None:
     for name in _OPERATIONS:
         _remove(guest, name)
     for operation in primitive.iterfind("operations/op"):
         if (name := operation.get("name", "")) in _OPERATIONS:
             guest.operation_ids = {**guest.operation_ids, name: operation.get("id", "")}
-            _set(guest, name, fromstring(etree.tostring(operation)))
+            options = fromstring(etree.tostring(operation))
+            inherited = _read_in_force(operation, now).get("on-fail")
+            if is_by_set := inherited is not None and "on-fail" not in options.attrib:
+                options.set("on-fail", inherited or "")
+            _set(guest, name, options)
+            guest.blocks_by_set |= {name} if is_by_set else set()
+
+
+def end_block(guest: Guest, name: str) -> None:
+    """Let the `on-fail` of this operation's temporary set expire."""
+    if name in guest.blocks_by_set:
+        guest.blocks_by_set -= {name}
+        if name == "migrate_to":
+            guest.on_fail = None
+        else:
+            guest.migrate_from_on_fail = None
+        guest.blocked = guest.stays_failed
 
 
 def _remove(guest: Guest, name: str) -> None:
+    guest.blocks_by_set -= {name}
     if name == "migrate_from":
         guest.migrate_from_timeout_s = guest.migrate_from_on_fail = None
     elif name == "stop":
@@ -261,6 +285,8 @@ def _operation_of(state: State, primitive: Element) -> list[Guest] | None:
 
 def _set(guest: Guest, name: str, options: Element) -> list[Guest]:
     timeout_s = parse_duration(options.get("timeout"))
+    if "on-fail" in options.attrib:
+        guest.blocks_by_set -= {name}
     if name == "migrate_from":
         guest.migrate_from_timeout_s = timeout_s or guest.migrate_from_timeout_s
         guest.migrate_from_on_fail = options.get("on-fail", guest.migrate_from_on_fail)
@@ -270,7 +296,7 @@ def _set(guest: Guest, name: str, options: Element) -> list[Guest]:
     else:
         guest.migrate_to_timeout_s = timeout_s or guest.migrate_to_timeout_s
         guest.on_fail = options.get("on-fail", guest.on_fail)
-        for parameters in options:
+        for parameters in options.iterfind("instance_attributes"):
             pairs = {each.get("name", ""): each.get("value", "") for each in parameters}
             if parameters.get("id", "").startswith("vmferry-"):
                 guest.tuning = guest.tuning | pairs

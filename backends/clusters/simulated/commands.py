@@ -16,10 +16,11 @@ from backends.clusters.simulated import (
     node_faults,
     operations,
     resources,
+    temporary,
     updates,
     virsh,
 )
-from backends.clusters.simulated.cib import write_location
+from backends.clusters.simulated.cib import ACTED_ON, write_location
 from backends.clusters.simulated.move_bans import list_new_bans
 from backends.clusters.simulated.op_history import delete_history
 from backends.clusters.simulated.probes import list_files
@@ -476,17 +477,31 @@ def _patch(state: State, diff: ElementTree.Element) -> CommandResult:
     if any(int(each.attrib["epoch"]) <= epoch for each in diff.iterfind("version/target")):
         return _no(OLD, "Call cib_apply_diff failed: Update was older than existing configuration")
     for name, meta in cibadmin.patch(state, diff).items():
-        guest = state.guests.get(name)
-        for key, value in meta.items():
-            if guest is None:
-                resources.set_meta(state, name, key, value)
-            else:
-                _meta(state, guest, key, value)
-        if guest is not None:
-            state.touch(guest)
+        _set_all_meta(state, name, meta)
     state.version = replace(state.version, epoch=epoch)
     state.configured()
     return CommandResult(OK)
+
+
+def _set_all_meta(state: State, name: str, meta: Mapping[str, str | None]) -> None:
+    guest = state.guests.get(name)
+    for key, value in meta.items():
+        if guest is None:
+            resources.set_meta(state, name, key, value)
+        else:
+            _meta(state, guest, key, value)
+    if guest is not None:
+        state.touch(guest)
+
+
+def end_expired(state: State) -> None:
+    """End the temporary values whose date has passed. That does not change the CIB."""
+    for name, pairs in temporary.mark_expired(state):
+        version = state.version
+        if (operation := pairs.get(temporary.OPERATION)) is not None:
+            cibadmin.end_block(state.guests[name], operation)
+        _set_all_meta(state, name, dict.fromkeys(pairs.keys() & {*ACTED_ON}))
+        state.version, state.unsettled = version, True
 
 
 _RESOURCE_ACTS: Mapping[str, Callable[[State, Guest, dict[str, str]], CommandResult]] = {

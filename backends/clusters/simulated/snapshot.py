@@ -43,7 +43,7 @@ from backends.model.cluster import (
 from backends.model.commands.node_commands import ROLLING_REBOOT
 from backends.model.plan import ActionKind
 from backends.model.power import POWER_RUNS
-from backends.model.record import ABANDONED_AFTER_S, Life, Record
+from backends.model.record import ABANDONED_AFTER_S, Life, Record, at_time
 from backends.model.replace import replace
 from backends.model.resources import FailCount
 from backends.model.shutdown import SHUTDOWN, Shutdown, parse_shutdown
@@ -178,7 +178,8 @@ def _records(state: State, *names: str) -> Iterator[Record]:
     for name in names:
         for record in _read_records(name, tuple(_frozen_sets(state, name))):
             is_running = state.signs.get(record.run, oldest) > oldest
-            yield replace(record, life=Life.RUNNING if is_running else Life.ABANDONED)
+            life = Life.RUNNING if is_running else Life.ABANDONED
+            yield replace(at_time(record, state.now), life=life)
 
 
 def _frozen_sets(state: State, name: str) -> Iterator[Options]:

@@ -85,6 +85,8 @@ class Activity(Struct):
     """By a new DC, which does not know of this copy. That request fails when the copy has ended."""
     awaits_libvirt: bool = False
     """Whether this start or stop began while libvirt was down, and has not reached the guest."""
+    epoch: int | None = None
+    """That of the configuration for which the scheduler has last chosen this action."""
     silent_since: float | None = None
     """Since when the target has not answered the connections of this copy."""
     is_closed: bool = False
@@ -221,6 +223,8 @@ class Guest(Struct):
     """The `on-fail` of its migrate_to."""
     migrate_from_on_fail: str | None = None
     stop_on_fail: str | None = None
+    blocks_by_set: frozenset[str] = frozenset()
+    """The operations whose `on-fail` comes from a temporary set, and is no attribute."""
     migrate_to_timeout_s: float | None = 120.0
     migrate_from_timeout_s: float | None = 60.0
     stop_timeout_s: float | None = 180.0

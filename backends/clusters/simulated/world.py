@@ -118,6 +118,7 @@ class World:
 
     def _expire(self) -> None:
         state = self.state
+        commands.end_expired(state)
         for constraint in state.constraints:
             end = constraint.expires_at
             if end is not None and state.now - TICK_S < end <= state.now:

@@ -13,9 +13,10 @@ def permanent(command: Command) -> Command:
     return replace(command, edit=Edit())
 
 
-def for_now(command: Command, cause: str | None = None) -> Command:
-    """Mark the command as a temporary edit, which the operation reverts at its end."""
-    return replace(command, edit=Edit(lasts=False, cause=cause))
+def for_now(command: Command, cause: str | None = None, *, expires: bool = False) -> Command:
+    """Mark the command as a temporary edit, which the operation reverts at its end. `expires`: or
+    else Pacemaker, at an end date."""
+    return replace(command, edit=Edit(lasts=False, cause=cause, expires=expires))
 
 
 def together(write: str, edits: Iterable[Command]) -> tuple[Command, ...]:

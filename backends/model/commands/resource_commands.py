@@ -51,10 +51,13 @@ def restore_maintenance(vm: str, before: str | None) -> Command:
     return replace(command, purpose=f"take {vm} out of maintenance mode")
 
 
-def hold(resource: str, cause: str, why: str = "") -> Command:
-    """Put a resource into maintenance mode temporarily, on behalf of the resource `cause`."""
-    purpose = f"{set_maintenance(resource).purpose}{why}"
-    return for_now(replace(set_meta(resource, MAINTENANCE, HELD), purpose=purpose), cause)
+def hold(resource: str, cause: str, why: str = "", *, expires: bool = True) -> Command:
+    """Put a resource into maintenance mode temporarily, on behalf of the resource `cause`. Without
+    `expires` it gets no end date, nor do the other holds for its sake."""
+    command = replace(
+        set_meta(resource, MAINTENANCE, HELD), purpose=set_maintenance(resource).purpose + why
+    )
+    return for_now(command, cause, expires=expires)
 
 
 def release(resource: str, before: str | None) -> Command:

@@ -43,14 +43,16 @@ def list_writes(
 ) -> tuple[Command, ...]:
     """Return the exact commands that `Run` will send. `drafted`: the operation's own commands.
     Raises `BadAnswer`."""
-    editor = Editor(cib, replace(new_owner(_RUN, "TIME"), evacuates=evacuates))
+    owner = replace(new_owner(_RUN, "TIME"), evacuates=evacuates)
+    editor = Editor(cib, owner, cluster.taken_at)
     probes = starmap(history_commands.clear_node_history, safeguards.list_probes(actions))
     missing_probes = [probe for probe in probes if probe not in drafted]
     dry_run = _DryRun(editor, cluster, drafted, actions, safeguards, adopted)
     for step in _group_into_steps(drafted):
         dry_run.add_step(step)
     dry_run.revert_remaining_records()
-    return (*missing_probes, *dry_run.commands)
+    sweep = editor.remove_expired() if drafted and cluster.records else None
+    return (*missing_probes, *dry_run.commands, *filter(None, [sweep]))
 
 
 class _DryRun:

@@ -33,7 +33,7 @@ from backends.operations.sending.waiter import (
     expects_migration,
     require_progress,
 )
-from backends.operations.states import STUCK_AFTER_S, WAITING, has_no_migration
+from backends.operations.states import STUCK_AFTER_S, WAITING, has_no_migration, is_busy
 from backends.pacemaker.cib.editor import Editor
 from backends.writer import Writer
 
@@ -123,6 +123,18 @@ class Sender(Waiter, frozen=True):
             if has_no_migration(self.cluster):
                 return
 
+    async def remove_expired(self) -> None:
+        """Remove what Pacemaker has ended of other operations' settings. That has no effect, so it
+        is left for later if the cluster is busy, or if the write fails."""
+        if not self.cluster.records:
+            return
+        with suppress(VmferryError):
+            await self.backend.catch_up()
+            cib, now = await self.backend.configuration(), self.backend.read_clock()
+            patch = await run_in_thread(lambda: Editor(cib, self.life.owner, now).remove_expired())
+            if patch is not None and not is_busy(self.cluster):
+                await self._send(patch, Stage.CLEARING)
+
     @property
     def _epoch(self) -> int | None:
         """The CIB's epoch in the latest cluster state."""
@@ -171,7 +183,7 @@ class Sender(Waiter, frozen=True):
     ) -> tuple[Command | None, int]:
         """Return the CIB patch that makes these edits and reverts `write.reverted`, and the epoch
         that it applies to. The patch is `None` if nothing would change."""
-        editor = Editor(cib, self.life.owner)
+        editor = Editor(cib, self.life.owner, self.backend.read_clock())
         patch = editor.write(
             edits, write.reverted, write.safeguards.denied, followed_by=write.tool_commands
         )

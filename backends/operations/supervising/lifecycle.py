@@ -27,6 +27,7 @@ from backends.operations.checks.turns import find_companions
 from backends.operations.outcome import Setback, conclude, note_setbacks
 from backends.operations.planning.spec import OperationSpec, Order
 from backends.operations.progress import Stage
+from backends.operations.sending.renewal import keep_holds
 from backends.operations.sending.run import Run, Supervision
 from backends.operations.states import (
     STUCK_AFTER_S,
@@ -105,7 +106,8 @@ async def supervise(
     """Supervise the migrations begun in this context, then recover blocked VMs and revert the
     temporary CIB settings. Raises `WorkflowFailed` if a migration has failed.
 
-    After a cancellation the settings stay until any vmferry reverts them. `recalled`: the settings
+    After a cancellation the settings stay until their end date, or until any vmferry reverts
+    them. `recalled`: the settings
     that an interrupted run has made.
     """
     setbacks: list[Setback] = []
@@ -166,6 +168,7 @@ async def _wind_up(supervisor: Supervision) -> None:
         await wait_until_settled(run.backend, [vm.id for vm in run.cluster.vms])
         await run.until(is_calm, within_s=FENCED_WITHIN_S)
         await _take_back(run)
+    await keep_holds(run)
     _require_all_reverted(run)
     _close_entry(_find_supervising_run(supervisor))
 

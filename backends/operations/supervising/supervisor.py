@@ -32,6 +32,7 @@ from backends.operations.checks.safeguards import Safeguard, Safeguards
 from backends.operations.outcome import AbortCause, Claim, Outcome, Setback
 from backends.operations.progress import Progress, ProgressCallback, Stage
 from backends.operations.sending.expectations import Expectations
+from backends.operations.sending.renewal import tend_dates
 from backends.operations.sending.run import Run, start_run
 from backends.operations.states import Silence, is_busy, require_vm
 from backends.operations.supervising.aborts import Aborts
@@ -67,9 +68,11 @@ async def start_operation(
     """Start a `Run` with its supervisor. `earlier`: the id of an operation that goes on."""
     async with start_run(backend, journal, report, earlier) as run:
         supervisor = Supervisor(run)
+        renewing = asyncio.create_task(tend_dates(supervisor.run))
         try:
             yield supervisor.run
         finally:
+            await cancel(renewing)
             await supervisor.stop()
 
 

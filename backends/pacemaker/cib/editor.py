@@ -6,15 +6,15 @@ from the record of any other operation, together with the value from before.
 
 from __future__ import annotations
 
-import shlex
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from copy import deepcopy
+from datetime import UTC, datetime
 from functools import partial
 
 from lxml import etree
 
-from backends.model.commands import cib_commands, constraint_commands
-from backends.model.effects import meta_changed_by, moved_by
+from backends.model.commands import cib_commands
+from backends.model.effects import moved_by
 from backends.model.errors import BadAnswer
 from backends.model.meaning import ELEMENT_CHANGES, OPERATION_CHANGES, Meaning, Verb
 from backends.model.plan import Command
@@ -22,33 +22,49 @@ from backends.model.record import (
     ALLOW_MIGRATE,
     CREATED,
     MAINTENANCE,
+    ON_FAIL,
     PARAMETERS,
     TURN,
     Record,
     Setting,
+    at_time,
+    format_date,
 )
 from backends.model.replace import replace
-from backends.pacemaker.cib import patches, records
+from backends.pacemaker.cib import dating, end_dates, patches, records
 from backends.pacemaker.cib.edits import apply_commands, merge_into
 from backends.pacemaker.cib.group_moves import list_group_moves
 from backends.pacemaker.cib.locations import node_of
 from backends.pacemaker.cib.move_bans import lift_move_bans, update_move_bans
 from backends.pacemaker.cib.stickiness import STICKINESS, choose_lowered
+from backends.pacemaker.cib.values import (
+    OVERRIDDEN,
+    as_usual,
+    read_options,
+    read_value,
+    require_operation,
+    restore,
+    write_apart,
+    write_value,
+)
+from backends.pacemaker.dates import Clock
 from backends.pacemaker.xml import parse
 
 _RESOURCES = ("primitive", "group", "clone", "master", "bundle")
-_OVERRIDDEN = ("on-fail", "timeout")
 EXPIRY = "failure-timeout"
 
 
 class Editor:
     """A copy of the CIB, which each write changes. `owner`: an empty record of the operation.
-    Raises `BadAnswer`."""
+    `now`: the cluster's time in epoch seconds. Raises `BadAnswer`."""
 
-    def __init__(self, cib: bytes, owner: Record) -> None:
+    def __init__(self, cib: bytes, owner: Record, now: float | None = None) -> None:
         self._root = parse(cib, "cibadmin")
         self.epoch = int(self._root.get("epoch", "0"))
         self._owner = owner
+        self._now = Clock().now_s if now is None else now
+        self._due = self._now + 1
+        """The end date of a new setting, until `dating` has moved it on."""
         self.writes = 0
         """How often the configuration has changed since: the next patch is for that epoch."""
         self._resources = self._list_resources()
@@ -72,9 +88,8 @@ class Editor:
         change nothing. `unrecorded`: the VMs on which this login may write no record.
         `followed_by`: the commands that are sent next. `crm_resource` refuses an attribute that a
         colleague has also written into a record, so their resources are tidied."""
-        constraints = self._root.find("configuration/constraints")
-        if constraints is None or (configuration := constraints.getparent()) is None:
-            raise BadAnswer("the CIB has no constraints section")
+        constraints = self._find_constraints()
+        configuration = next(constraints.iterancestors())
         old, self._before = [*constraints.iterchildren("*")], {}
         whole = deepcopy(configuration) if any(map(_reaches_anywhere, edits)) else None
         of_groups = [move for edit in edits for move in list_group_moves(self._root, edit)]
@@ -84,31 +99,60 @@ class Editor:
         bans = lift_move_bans(self._root, ended)
         try:
             for edit in edits:
-                bans += update_move_bans(self._root, edit)
+                bans += update_move_bans(self._root, edit, datetime.fromtimestamp(self._due, UTC))
                 self._apply(edit, constraints, {*unrecorded})
             stuck = choose_lowered(self._root, moved_by(edits) - {*unrecorded})
             lowered = [self._lower_stickiness(vm, value) for vm, value in stuck.items()]
         except ValueError as error:
             raise BadAnswer(str(error)) from error
         purposes = [*(edit.purpose for edit in edits), *bans, *lowered]
-        for name in meta_changed_by(followed_by):
-            if name in self._resources and self._tidy(name):
-                purposes.append(f"move the meta attributes of {name} out of vmferry's record")
+        for meaning in (each.meaning for each in followed_by):
+            for name in meaning.resources if meaning.verb is Verb.SET_META else ():
+                if name in self._resources and self._tidy(name, dict(meaning.settings)):
+                    purposes.append(f"move the meta attributes of {name} out of vmferry's record")
         for record in taken_back:
             if self._take_back(record):
                 purposes.append(_describe_restoring(record))
+        migrating = _list_migrating(edits)
+        postponed = dating.update_dates(
+            self._root, self._open, self._owner.run, self._now, migrating
+        )
         if whole is not None:
             changes = [*patches.find_changes(whole, configuration, patches.path_of(configuration))]
         else:
-            changes = [*patches.compare_children(old, constraints, patches.path_of(constraints))]
-            for name, before in sorted(self._before.items()):
-                after = self._resources[name]
-                for member in [*before.iterchildren(*_RESOURCES)]:  # It has its own changes.
-                    before.replace(member, deepcopy(self._resources[member.get("id", "")]))
-                changes += patches.find_changes(before, after, patches.path_of(after))
+            changes = self._list_changes(old)
+        purpose = "; ".join(dict.fromkeys(purposes or postponed))
+        return self._make_patch(changes, purpose or "remove the record of an operation")
+
+    def remove_expired(self) -> Command | None:
+        """The command that removes all temporary settings whose end date has passed, whoever has
+        set them; `None` if there are none. It changes nothing that is in force."""
+        old, self._before = [*self._find_constraints().iterchildren("*")], {}
+        for record in self.list_records():
+            if at_time(record, self._now).has_expired:
+                self._open(record.resource)
+        dating.drop_expired_bans(self._root, self._now)
+        return self._make_patch(self._list_changes(old), "remove the settings that have expired")
+
+    def _find_constraints(self) -> etree._Element:
+        if (constraints := self._root.find("configuration/constraints")) is None:
+            raise BadAnswer("the CIB has no constraints section")
+        return constraints
+
+    def _list_changes(self, old: Sequence[etree._Element]) -> list[etree._Element]:
+        """Compare the constraints with the `old` ones, and each opened resource with its copy."""
+        constraints = self._find_constraints()
+        changes = [*patches.compare_children(old, constraints, patches.path_of(constraints))]
+        for name, before in sorted(self._before.items()):
+            after = self._resources[name]
+            for member in [*before.iterchildren(*_RESOURCES)]:  # It has its own changes.
+                before.replace(member, deepcopy(self._resources[member.get("id", "")]))
+            changes += patches.find_changes(before, after, patches.path_of(after))
+        return changes
+
+    def _make_patch(self, changes: Sequence[etree._Element], purpose: str) -> Command | None:
         if not changes:
             return None
-        purpose = "; ".join(dict.fromkeys(purposes)) or "remove the record of an operation"
         admin_epoch = int(self._root.get("admin_epoch", "0"))
         text = patches.format_patch(changes, admin_epoch, self.epoch + self.writes)
         self.writes += 1
@@ -120,19 +164,23 @@ class Editor:
             raise ValueError(f"the CIB has no resource {name}")
         if name not in self._before:
             self._before[name] = deepcopy(self._resources[name])
+            dating.drop_expired(self._resources[name], self._now)
             records.tidy(self._resources[name])
         return self._resources[name]
 
-    def _tidy(self, name: str) -> bool:
+    def _tidy(self, name: str, undated: Collection[str]) -> bool:
         """Tidy the resource, and return whether that changes it."""
         before = etree.tostring(self._resources[name])
-        return etree.tostring(self._open(name)) != before
+        records.tidy(self._open(name), undated)
+        return etree.tostring(self._resources[name]) != before
 
     def _apply(self, edit: Command, constraints: etree._Element, unrecorded: set[str]) -> None:
         lasts, cause = (edit.edit.lasts, edit.edit.cause) if edit.edit else (True, None)
         match edit.meaning:
             case Meaning(Verb.SET_META, [name], settings=[(key, str(value))]):
-                self._set(self._open(name), Setting(key, value, cause=cause), lasts=lasts)
+                until = format_date(self._due) if edit.edit and edit.edit.expires else None
+                setting = Setting(key, value, cause=cause, until=until)
+                self._set(self._open(name), setting, lasts=lasts)
             case Meaning(Verb.SET_META, [name], settings=[(key, _)]):
                 self._set(self._open(name), Setting(key, ""), lasts=True, unset=True)
             case Meaning(verb) if verb in OPERATION_CHANGES:
@@ -158,7 +206,7 @@ class Editor:
         """The earlier turns of these VMs go, since they might close a loop."""
         for name in (each.get(end, "") for each in orders for end in ("first", "then")):
             self._forget(self._open(name), Setting(TURN, ""))
-            _restore(self._open(name), Setting(TURN, ""))
+            restore(self._open(name), Setting(TURN, ""))
         for order in orders:
             constraints.append(order)
             self._note(self._open(order.get("then", "")), Setting(TURN, order.get("first", "")))
@@ -192,7 +240,7 @@ class Editor:
     def _take_over(self, resource: etree._Element) -> None:
         for record in records.records_of(resource):
             for setting in filter(_is_safeguard, record.settings):
-                if record.run != self._owner.run and _read(resource, setting) == setting.value:
+                if record.run != self._owner.run and read_value(resource, setting) == setting.value:
                     self._set(resource, setting, lasts=False)
 
     def _override(self, resource: etree._Element, wanted: etree._Element, *, lasts: bool) -> None:
@@ -203,45 +251,60 @@ class Editor:
             operations = resource.find("operations")
             if operations is None:
                 operations = etree.SubElement(resource, "operations")
-            inherited = {str(k): str(v) for k, v in wanted.attrib.items() if k not in _OVERRIDDEN}
+            inherited = {str(k): str(v) for k, v in wanted.attrib.items() if k not in OVERRIDDEN}
             created = etree.SubElement(operations, "op", inherited)
             if not lasts:
-                self._note(resource, Setting(CREATED, _options(created), operation=name))
+                self._note(resource, Setting(CREATED, read_options(created), operation=name))
         elif lasts and self._forget(resource, Setting(CREATED, "", operation=name)):
             self._forget(resource, Setting("timeout", "", operation=name))
-        for option in _OVERRIDDEN:
+        for option in OVERRIDDEN:
             if (value := wanted.get(option)) is not None:
-                self._set(resource, Setting(option, value, operation=name), lasts=lasts)
+                setting = Setting(option, value, operation=name)
+                self._set(resource, setting if lasts else _place(resource, setting), lasts=lasts)
         for parameters in [*wanted]:
             if lasts:
-                merge_into(_require_operation(resource, name), parameters)
+                merge_into(require_operation(resource, name), parameters)
                 continue
             setting = Setting(PARAMETERS, parameters.get("id", ""), operation=name)
             self._forget(resource, setting)
-            _restore(resource, setting)
-            _require_operation(resource, name).append(parameters)
+            restore(resource, setting)
+            require_operation(resource, name).append(parameters)
             self._note(resource, setting)
 
     def _set(
         self, resource: etree._Element, setting: Setting, *, lasts: bool, unset: bool = False
     ) -> None:
-        now, earlier = _read(resource, setting), _find_recorded(resource, setting)
-        is_in_force = earlier is not None and earlier.value == now
-        before = earlier.before if earlier is not None and is_in_force else now
-        value = None if unset else setting.value
-        if setting.name == MAINTENANCE:
-            if lasts and earlier is not None:
-                value = before  # a colleague may have written it since the release was planned
-            elif not lasts and earlier is None and now == "true":
-                return  # a colleague's maintenance, or a hold that only an old journal knows
+        earlier = _find_recorded(resource, setting)
+        is_hold = setting.name == MAINTENANCE
+        if (
+            is_hold
+            and not lasts
+            and earlier is None
+            and read_value(resource, as_usual(setting)) == "true"
+        ):
+            return  # a colleague's maintenance, or a hold that only an old journal knows
         is_value = setting.name not in (CREATED, PARAMETERS, TURN)
-        if is_value and is_in_force:
-            _write(resource, setting, before)
+        if earlier is None or read_value(resource, earlier) != earlier.value:
+            before = read_value(resource, as_usual(setting))
+        elif is_value:
+            restore(resource, earlier)
+            before = read_value(resource, as_usual(setting))
+            if setting.until is not None:  # It keeps its date, or its lack of one.
+                setting = replace(setting, until=earlier.until)
+        else:
+            before = earlier.before
+        value = None if unset else setting.value
+        if is_hold and lasts and earlier is not None:
+            value = before  # a colleague may have written it since the release was planned
+        if setting.operation is None and not dating.can_expire(before):
+            setting = as_usual(setting)
         self._forget(resource, setting)
         if is_temporary := not lasts and before != setting.value:
             self._note(resource, replace(setting, before=before))
-        if is_value:
-            _write(resource, setting, value, self._owner.run if is_temporary else None)
+        if is_temporary and setting.is_apart:
+            write_apart(resource, setting, self._owner.run)
+        elif is_value:
+            write_value(resource, setting, value, self._owner.run if is_temporary else None)
 
     def _note(self, resource: etree._Element, setting: Setting) -> None:
         self._update(resource, lambda own: replace(own, settings=(*own.settings, setting)))
@@ -269,13 +332,14 @@ class Editor:
         stored = [each for each in records.records_of(resource) if each.run == record.run]
         # An old journal has a record that the CIB has not.
         settings = stored[0].settings if stored else () if record.run else record.settings
-        in_force = [each for each in settings if _read(resource, each) == each.value]
+        in_force = [each for each in settings if read_value(resource, each) == each.value]
         # An operation that somebody has made their own needs the timeout of its template.
         adopted = {each.operation for each in settings if each not in in_force}
+        adopted |= {s.operation for s in settings if s.place and read_value(resource, as_usual(s))}
         adopted &= {each.operation for each in settings if each.name == CREATED}
         for setting in sorted(filter(_is_safeguard, in_force), key=lambda s: s.name == CREATED):
             if setting.operation not in adopted or setting.name not in ("timeout", CREATED):
-                _restore(resource, setting)
+                restore(resource, setting)
         rest = tuple(each for each in in_force if not _is_safeguard(each))
         for each in stored:
             if not _outlasts_operation(resource, each):
@@ -289,10 +353,10 @@ def without_temporary_settings(top: etree._Element) -> etree._Element:
     top = deepcopy(top)
     for resource in [*top.iter(*_RESOURCES)]:
         recorded = [each for record in records.records_of(resource) for each in record.settings]
-        in_force = [s for s in recorded if s.name != TURN and _read(resource, s) == s.value]
+        in_force = [s for s in recorded if s.name != TURN and read_value(resource, s) == s.value]
         for setting in sorted(in_force, key=lambda s: s.name == CREATED):
-            if _read(resource, setting) is not None:
-                _restore(resource, setting)
+            if read_value(resource, setting) is not None:
+                restore(resource, setting)
     return top
 
 
@@ -336,86 +400,24 @@ def _find_recorded(resource: etree._Element, setting: Setting) -> Setting | None
     return next((each for each in settings if each.key == setting.key), None)
 
 
-def _require_operation(resource: etree._Element, name: str | None) -> etree._Element:
-    if (operation := records.find_operation(resource, name)) is None:
-        raise ValueError(f"the CIB has no operation {name}")
-    return operation
+def _place(resource: etree._Element, setting: Setting) -> Setting:
+    """Give a migration's temporary `on-fail` a set of its own, unless the site has one with that
+    option. It can then get an end date, and be told from the same value of a colleague."""
+    operation = require_operation(resource, setting.operation)
+    if setting.name != ON_FAIL or not operation.get("name", "").startswith("migrate"):
+        return setting
+    own = end_dates.list_sets(operation)
+    others = [each for each in operation.iterfind("meta_attributes") if each not in own]
+    has_rival = any(
+        each.get("name") == ON_FAIL or "id-ref" in each.attrib
+        for nvset in others
+        for each in nvset.iter("meta_attributes", "nvpair")
+    )
+    return setting if has_rival else replace(setting, place="meta_attributes")
 
 
-def _find_pair(resource: etree._Element, name: str) -> etree._Element | None:
-    sets = (each for each in resource.iterfind("meta_attributes") if each.find("rule") is None)
-    pairs = (pair for each in sets for pair in each.iterfind("nvpair"))
-    return next((pair for pair in pairs if pair.get("name") == name), None)
-
-
-def _find_turn(resource: etree._Element) -> etree._Element | None:
-    orders = resource.getroottree().iterfind("configuration/constraints/rsc_order")
-    name = constraint_commands.turn_id(resource.get("id", ""))
-    return next((each for each in orders if each.get("id") == name), None)
-
-
-def _options(operation: etree._Element) -> str:
-    """Those that a move does not override."""
-    kept = (each for each in operation.attrib.items() if each[0] not in ("id", *_OVERRIDDEN))
-    return format_options((str(key), str(value)) for key, value in kept)
-
-
-def format_options(options: Iterable[tuple[str, str]]) -> str:
-    return shlex.join(f"{key}={value}" for key, value in sorted(options))
-
-
-def _read(resource: etree._Element, setting: Setting) -> str | None:
-    """Its present value."""
-    if setting.name == TURN:
-        order = _find_turn(resource)
-        return None if order is None else order.get("first")
-    if setting.operation is None:
-        pair = _find_pair(resource, setting.name)
-        return None if pair is None else pair.get("value")
-    if (operation := records.find_operation(resource, setting.operation)) is None:
-        return None
-    if setting.name == PARAMETERS:
-        return setting.value if any(each.get("id") == setting.value for each in operation) else None
-    return _options(operation) if setting.name == CREATED else operation.get(setting.name)
-
-
-def _write(
-    resource: etree._Element, setting: Setting, value: str | None, run: str | None = None
-) -> None:
-    if setting.operation is not None:
-        options = _require_operation(resource, setting.operation).attrib
-        if value is None:
-            options.pop(setting.name, "")
-        else:
-            options[setting.name] = value
-    elif (pair := _find_pair(resource, setting.name)) is None:
-        if value is not None:
-            records.add_meta(resource, setting.name, value, run)
-    elif value is None:
-        _remove(pair)
-    else:
-        pair.set("value", value)
-
-
-def _restore(resource: etree._Element, setting: Setting) -> None:
-    if setting.name == PARAMETERS:
-        operation = _require_operation(resource, setting.operation)
-        operation[:] = [each for each in operation if each.get("id") != setting.value]
-    elif setting.name == TURN:
-        if (order := _find_turn(resource)) is not None:
-            _remove(order)
-    elif setting.name == CREATED:
-        operation = _require_operation(resource, setting.operation)
-        if len(operation) == 0 and not any(map(operation.get, _OVERRIDDEN)):
-            _remove(operation)
-    else:
-        _write(resource, setting, setting.before)
-
-
-def _remove(element: etree._Element) -> None:
-    """An empty `operations`, or an empty set of vmferry's, goes with it."""
-    if (parent := element.getparent()) is not None:
-        parent.remove(element)
-        is_own = parent.tag == "operations" or parent.get("id", "").startswith(records.PREFIX)
-        if is_own and len(parent) == 0:
-            _remove(parent)
+def _list_migrating(edits: Sequence[Command]) -> set[str]:
+    """Return the VMs that these edits move, or prepare for a migration."""
+    temporary = [each.meaning for each in edits if each.edit and not each.edit.lasts]
+    prepared = {vm for each in temporary if each.verb in OPERATION_CHANGES for vm in each.resources}
+    return prepared | moved_by(edits)

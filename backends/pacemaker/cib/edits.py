@@ -338,7 +338,7 @@ def _resource(cib: etree._Element, name: str) -> etree._Element:
 
 
 def _set_meta(cib: etree._Element, vm: str, name: str, value: str) -> None:
-    records.tidy(resource := _resource(cib, vm))  # as `Editor` does before this is sent
+    records.tidy(resource := _resource(cib, vm), [name])  # as `Editor` does before this is sent
     _set_attribute(resource, "meta_attributes", vm, name, value)
 
 

@@ -14,27 +14,28 @@ END = "#until"
 """Stands for the rule where a set is read as names and values."""
 
 
-def make_end(rule_id: str, until: str) -> etree._Element:
-    """Return the condition of a rule that holds until this time."""
-    return etree.Element("date_expression", id=f"{rule_id}-end", operation="lt", end=until)
-
-
 def make_set(set_id: str, name: str, value: str, run: str, until: str | None) -> etree._Element:
     """Return a set with one temporary value, which outranks the ordinary sets."""
     nvset = etree.Element("meta_attributes", id=set_id, score="INFINITY")
-    if until is not None:
-        # Schemas before 4.0 demand a score, though it has no meaning here.
-        rule = etree.SubElement(nvset, "rule", id=f"{set_id}-rule", score="0")
-        rule.append(make_end(f"{set_id}-rule", until))
     etree.SubElement(nvset, "nvpair", id=f"{set_id}-{name}", name=name, value=value)
     etree.SubElement(nvset, "nvpair", id=f"{set_id}-temporary", name=MARKER, value=run)
+    set_end(nvset, until)
     return nvset
 
 
-def read_run(nvset: etree._Element) -> str | None:
-    """Return the run that has made this set; `None` for any other set."""
-    marker = nvset.find(f"nvpair[@name='{MARKER}']")
-    return None if marker is None else marker.get("value")
+def make_rule(set_id: str, until: str) -> etree._Element:
+    """Return the rule of a set that applies until this time."""
+    # Schemas before 4.0 demand a score, though it has no meaning here.
+    rule = etree.Element("rule", id=f"{set_id}-rule", score="0")
+    etree.SubElement(rule, "date_expression", id=f"{set_id}-end", operation="lt", end=until)
+    return rule
+
+
+def set_end(nvset: etree._Element, until: str | None) -> None:
+    """Let the set apply until this time; `None`: until it is removed."""
+    nvset[:] = [each for each in nvset if each.tag != "rule"]
+    if until is not None:
+        nvset.insert(0, make_rule(nvset.get("id", ""), until))
 
 
 def read_end(nvset: etree._Element) -> str | None:
@@ -42,6 +43,16 @@ def read_end(nvset: etree._Element) -> str | None:
     return None if end is None else end.get("end")
 
 
+def is_marked(nvset: etree._Element) -> bool:
+    return nvset.find(f"nvpair[@name='{MARKER}']") is not None
+
+
 def list_sets(parent: etree._Element) -> list[etree._Element]:
     """Return the sets of temporary values of a resource or an operation."""
-    return [each for each in parent.iterfind("meta_attributes") if read_run(each) is not None]
+    return [*filter(is_marked, parent.iterfind("meta_attributes"))]
+
+
+def find_pair(parent: etree._Element, name: str) -> etree._Element | None:
+    """Return the temporary value of this name, if it has a set of its own."""
+    pairs = (pair for each in list_sets(parent) for pair in each.iterfind("nvpair"))
+    return next((pair for pair in pairs if pair.get("name") == name), None)

@@ -129,9 +129,12 @@ def assign_move_bans(records: Sequence[Record], bans: Sequence[Constraint]) -> t
     assigned = []
     for record in records:
         is_for_itself = record.cause == record.resource and record.resource not in moved
-        own = tuple(ban.id for ban in bans if ban.vm == record.resource)
+        own = [ban for ban in bans if ban.vm == record.resource]
         is_of_move = bool(record.prefers) or is_for_itself
-        assigned.append(replace(record, bans=own) if own and is_of_move else record)
+        if own and is_of_move:
+            until = min(filter(None, (ban.expires for ban in own)), default=None)
+            record = replace(record, bans=tuple(ban.id for ban in own), bans_until=until)
+        assigned.append(record)
     return tuple(assigned)
 
 
@@ -143,7 +146,8 @@ def update_move_bans(
     if command.edit is None:
         return []
     targets = dict(zip(command.edit.moves, command.edit.targets, strict=False))
-    return [*lift_move_bans(root, list_unbanned(command)), *_set_move_bans(root, targets, until)]
+    lifted = lift_move_bans(root, list_unbanned(command), but=command.meaning.name)
+    return [*lifted, *_set_move_bans(root, targets, until)]
 
 
 def list_unbanned(command: Command) -> list[str]:
@@ -169,11 +173,12 @@ def renew_move_bans(root: etree._Element, vms: Collection[str], until: datetime)
     return renewed
 
 
-def lift_move_bans(root: etree._Element, vms: Collection[str]) -> list[str]:
-    """Remove the bans that moves have set on these VMs, and return that in words."""
+def lift_move_bans(root: etree._Element, vms: Collection[str], but: str = "") -> list[str]:
+    """Remove the bans that moves have set on these VMs, and return that in words. `but`: the id of
+    a constraint that the caller replaces or removes."""
     lifted = []
     for ban in list_move_bans(root) if vms else ():
-        if ban.get("rsc") in vms:
+        if ban.get("rsc") in vms and ban.get("id") != but:
             next(ban.iterancestors()).remove(ban)
             lifted.append(f"remove the constraint {ban.get('id')}")
     return lifted

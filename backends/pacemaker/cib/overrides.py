@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 
 from backends.model.record import CREATED, PARAMETERS, Record, Setting
 from backends.model.vm_settings import BlockedOperation
-from backends.pacemaker.cib.editor import format_options
+from backends.pacemaker.cib.values import format_options
 
 
 def as_records(blocked: Iterable[BlockedOperation]) -> list[Record]:

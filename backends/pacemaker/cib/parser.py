@@ -16,7 +16,7 @@ from msgspec import Struct
 
 from backends.model.cluster import CibVersion, Constraint, ConstraintKind, Operation
 from backends.model.errors import BadAnswer, NotPermitted
-from backends.model.record import Record
+from backends.model.record import Record, at_time
 from backends.model.replace import replace
 from backends.model.resources import Resource
 from backends.model.shutdown import NO_SHUTDOWN, SHUTDOWN, Shutdown
@@ -196,6 +196,7 @@ def parse_cib(
     members = members_of(configured.root)
     constraints, move_bans = _read_constraints(root)
     records = read_records(root) if PREFIX.encode() in data else ()
+    records = tuple(at_time(each, configured.clock.now_s) for each in records)
     return Cib(
         version=cib_version(root),
         cluster_name=options.get("cluster-name"),

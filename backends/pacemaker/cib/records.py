@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import lru_cache
 from itertools import count
@@ -29,10 +29,11 @@ from backends.model.record import (
     Unreadable,
 )
 from backends.model.replace import replace
+from backends.pacemaker.cib import end_dates
 from backends.pacemaker.cib.locations import expiry_of, node_of
 from backends.pacemaker.xml import parse
 
-FORMAT = 3
+FORMAT = 4
 """Raise it with each new key, word or kind of setting. A record without a number has format 1.
 Each is written in the lowest format that can hold it, so that earlier releases can revert it."""
 PREFIX = "vmferry-"
@@ -42,14 +43,20 @@ _SET = f"{PREFIX}set-"
 _DISPLACED = f"{PREFIX}displaced"
 """The only key that needs format 2."""
 _FIELDS = {"by": f"{PREFIX}by", "since": f"{PREFIX}since", "prefers": f"{PREFIX}prefers"}
-_DETAILS = {"before": "before", "operation": "op", "action": "action", "cause": "for"}
+_DETAILS = {
+    "before": "before",
+    "operation": "op",
+    "action": "action",
+    "cause": "for",
+    "place": "in",
+}
 _WORDS = {
     **dict.fromkeys(("on-fail", "timeout", CREATED, PARAMETERS), ("op",)),
     **dict.fromkeys((MAINTENANCE, "target-role", "is-managed"), ("for",)),
     **dict.fromkeys(("failure-timeout", "resource-stickiness", TURN, ALLOW_MIGRATE), ()),
 }
 """The settings that this release can revert, each with the words that it needs. Only
-`allow-migrate` needs format 3."""
+`allow-migrate` needs format 3. A value in a set of its own needs format 4."""
 _EVACUATING = " evacuating "
 """Joins the author and the evacuated node. A key of its own would need a new format, which
 earlier releases could not revert."""
@@ -74,17 +81,26 @@ def records_of(resource: etree._Element) -> list[Record]:
 
 
 def _list_sets(resource: etree._Element) -> list[etree._Element]:
-    """Return the sets of meta attributes that always apply."""
-    return [each for each in resource.iterfind("meta_attributes[@id]") if each.find("rule") is None]
+    """Return the sets of meta attributes that always apply, and then those with a temporary
+    value."""
+    marked = end_dates.list_sets(resource)
+    plain = (
+        each for each in resource.iterfind("meta_attributes[@id]") if each.find("rule") is None
+    )
+    return [*(each for each in plain if each not in marked), *marked]
 
 
 def _read_pairs(nvset: etree._Element) -> dict[str, str]:
-    return {pair.get("name", ""): pair.get("value", "") for pair in nvset.iterfind("nvpair")}
+    pairs = {pair.get("name", ""): pair.get("value", "") for pair in nvset.iterfind("nvpair")}
+    end = end_dates.read_end(nvset)
+    return pairs if end is None else {**pairs, end_dates.END: end}
 
 
 def _read_sets(resource: etree._Element) -> dict[etree._Element, Record]:
     sets = {each: _read_pairs(each) for each in _list_sets(resource)}
-    found = parse_records(resource.get("id", ""), [*sets.values()])
+    operations = resource.iterfind("operations/op[meta_attributes]")
+    of_operations = (_read_pairs(each) for op in operations for each in end_dates.list_sets(op))
+    found = parse_records(resource.get("id", ""), [*sets.values(), *of_operations])
     return dict(zip((each for each in sets if _is_record(sets[each])), found, strict=True))
 
 
@@ -97,7 +113,7 @@ def _is_record(pairs: Pairs) -> bool:
 
 
 def parse_records(resource: str, sets: Sequence[Pairs]) -> Iterator[Record]:
-    """Yield the records among all sets of meta attributes of a resource."""
+    """Yield the records among all sets of meta attributes of a resource and its operations."""
     for pairs in filter(_is_record, sets):
         by, since = pairs.get(_FIELDS["by"], "somebody"), pairs.get(_FIELDS["since"], "")
         by, _, evacuates = by.partition(_EVACUATING)
@@ -107,7 +123,8 @@ def parse_records(resource: str, sets: Sequence[Pairs]) -> Iterator[Record]:
             yield replace(record, unreadable=Unreadable(f"format {number}", is_later=True))
             continue
         try:
-            settings = tuple(_follow_colleagues(each, sets) for each in _parse_settings(pairs))
+            dated = [_with_end(each, sets) for each in _parse_settings(pairs)]
+            settings = tuple(_follow_colleagues(each, sets) for each in dated)
             displaced = _parse_displaced(resource, pairs)
         except ValueError as error:
             yield replace(record, unreadable=Unreadable(str(error)))
@@ -158,10 +175,18 @@ def _parse_setting(text: str) -> Setting | None:
         details = dict(rest)
     except ValueError:
         return None
-    needed = tuple(word for word in details if word not in ("before", "action"))
+    needed = tuple(word for word in details if word not in ("before", "action", "in"))
     if needed != _WORDS.get(name) or len(details) != len(rest):
         return None
     return Setting(name, value, **{field: details.get(word) for field, word in _DETAILS.items()})
+
+
+def _with_end(setting: Setting, sets: Sequence[Pairs]) -> Setting:
+    """Return the setting with the end date of its own set, if it has one."""
+    if setting.operation is not None and setting.place is None:
+        return setting
+    marked = (pairs for pairs in sets if end_dates.MARKER in pairs and setting.name in pairs)
+    return replace(setting, until=next(marked, {}).get(end_dates.END))
 
 
 def _follow_colleagues(setting: Setting, sets: Sequence[Pairs]) -> Setting:
@@ -170,11 +195,12 @@ def _follow_colleagues(setting: Setting, sets: Sequence[Pairs]) -> Setting:
         return setting
     by_score = sorted(sets, key=_is_record, reverse=True)
     values = [pairs[setting.name] for pairs in by_score if setting.name in pairs]
-    if setting.value in values:
-        if setting.before is not None:
-            return setting
-        values.remove(setting.value)
-    return replace(setting, before=next(iter(values), None))
+    if setting.value not in values:
+        return replace(setting, before=next(iter(values), None))
+    if setting.before is not None and not setting.is_apart:
+        return setting
+    values.remove(setting.value)
+    return replace(setting, before=next(iter(values), setting.before))
 
 
 # Writing
@@ -213,7 +239,7 @@ def _find_set(resource: etree._Element, run: str) -> etree._Element:
 
 def list_ordinary_sets(resource: etree._Element) -> list[etree._Element]:
     """Return the sets of meta attributes that are not vmferry's."""
-    sets = resource.iterfind("meta_attributes")
+    sets = (each for each in resource.iterfind("meta_attributes") if not end_dates.is_marked(each))
     return [s for s in sets if not (_is_record(_read_pairs(s)) or _has_record_id(resource, s))]
 
 
@@ -261,6 +287,8 @@ def _format_record(resource: etree._Element, record: Record) -> Iterator[tuple[s
 
 def _choose_format(record: Record) -> int:
     """Return the lowest format that can hold the record."""
+    if any(each.is_apart for each in record.settings):
+        return 4
     if record.forbids_migration:
         return 3
     return 2 if record.displaced else 1
@@ -296,27 +324,40 @@ def find_operation(
 # Catching up with other tools
 
 
-def tidy(resource: etree._Element) -> None:
+def tidy(resource: etree._Element, undated: Collection[str] = ()) -> None:
     """Separate the resource's records from what other tools have written, and follow changed ids.
 
     Afterwards vmferry's sets contain only its own attributes, and no other set repeats them. No
-    value that is in force changes, so Pacemaker does nothing.
+    value that is in force changes, so Pacemaker does nothing. The attributes in `undated` lose
+    their end date, since `crm_resource` would write a new value under it.
     """
     found, ordinary = _read_sets(resource), list_ordinary_sets(resource)
     readable = {nvset: each for nvset, each in found.items() if each.unreadable is None}
     temporary = {(s.name, s.value) for each in readable.values() for s in each.settings}
+    runs = {each.run for each in readable.values()}
     for nvset in _list_sets(resource):
+        pairs = _read_pairs(nvset)
+        is_marked = end_dates.MARKER in pairs
         if nvset in ordinary or (nvset in found and nvset not in readable):
+            continue
+        if is_marked and pairs[end_dates.MARKER] not in runs:
             continue
         for pair in nvset.findall("nvpair"):
             name = pair.get("name", "")
             is_own = name.startswith(PREFIX) or (name, pair.get("value")) in temporary
-            if not is_own or _find_ordinary_pairs(resource, name):
+            loses_date = is_marked and (name in undated or end_dates.END not in pairs)
+            if name == end_dates.MARKER:
+                continue
+            if not is_own or loses_date or _find_ordinary_pairs(resource, name):
                 _move_out(resource, nvset, pair)
-        if len(nvset) == 0:
+        if len(nvset.findall("nvpair")) == is_marked:
             resource.remove(nvset)
     for nvset, record in readable.items():
-        settings = tuple(_follow_ids(resource, each) for each in record.settings)
+        sets = [*map(_read_pairs, end_dates.list_sets(resource))]
+        settings = tuple(
+            _follow_ids(resource, each) if each.operation else _with_end(each, sets)
+            for each in record.settings
+        )
         if settings != _read_sets(resource)[nvset].settings:
             store(resource, replace(record, settings=settings))
 
@@ -341,8 +382,6 @@ def _move_out(resource: etree._Element, nvset: etree._Element, pair: etree._Elem
 
 def _follow_ids(resource: etree._Element, setting: Setting) -> Setting:
     """Return the setting with the present id of its operation, and give a tuning its id back."""
-    if setting.operation is None:
-        return setting
     operation = find_operation(resource, setting.operation)
     if operation is None:
         operation = find_operation(resource, _name_action(setting), "name")

@@ -18,9 +18,11 @@ from backends.model.cluster import (
     ConstraintKind,
 )
 from backends.model.commands import constraint_commands, guest_commands, resource_commands
+from backends.model.migration import DEFAULT_MAX_PAUSE_MS
 from backends.model.plan import Action, Command
 from backends.model.replace import replace
 from backends.operations.checks.bystanders import find_bystanders
+from backends.operations.checks.safeguards import Safeguard, Safeguards, can_protect, list_overrides
 from backends.operations.sending.run import Run
 from backends.operations.states import require_vm
 from backends.operations.supervising.rescue.constraints import (
@@ -116,9 +118,11 @@ def list_rescue_commands(
     holds: Sequence[Hold] = (),
     earlier: Causes = None,
     shown: Causes = None,
+    block: Sequence[Command] = (),
 ) -> tuple[Command, ...]:
     """Return a rescue's commands in order: set maintenance mode, abort the job if asked, remove the
-    move's location constraints, reprobe, and end maintenance mode. `CUT` only aborts."""
+    move's location constraints, reprobe, and end maintenance mode. `CUT` only aborts. `block`: see
+    `plan_block`."""
     intent = replace(make_intent(cluster, vm, mode), earlier=earlier, shown=shown)
     abort = guest_commands.abort_job(vm.domain or vm.id, intent.source or "")
     if mode is RescueMode.CUT:
@@ -131,11 +135,27 @@ def list_rescue_commands(
         *list_late_clearing(intent, cluster),
     )
     return (
-        resource_commands.hold(vm.id, vm.id),
+        make_guard(vm, mode, block),
+        *block,
         *with_holds(cluster, vm.id, inner, (*find_holds(cluster, vm.id), *holds)),
         *list_group_clearing(intent, cluster),
         resource_commands.release(vm.id, intent.maintenance),
     )
+
+
+def make_guard(vm: VM, mode: RescueMode, block: Sequence[Command] = ()) -> Command:
+    """Return the hold of the rescued VM. It gets an end date only if Pacemaker would then leave the
+    guest alone: not while the migration may still arrive unseen, nor without `on-fail=block`."""
+    is_safe = mode != RescueMode.GUARD and (vm.blocks_on_failure or bool(block))
+    return resource_commands.hold(vm.id, vm.id, expires=is_safe)
+
+
+async def plan_block(backend: Backend, vm: VM, mode: RescueMode) -> tuple[Command, ...]:
+    """Return the edits that protect the VM of an abort beyond the end date of its guard."""
+    if mode != RescueMode.ABORT or vm.blocks_on_failure or not await can_protect(backend, [vm]):
+        return ()
+    safeguards = Safeguards((Safeguard(vm.id, DEFAULT_MAX_PAUSE_MS, protect=True),))
+    return list_overrides(backend.cluster, safeguards, [vm.id])
 
 
 class RescuePlan(Struct, frozen=True):
@@ -165,7 +185,8 @@ async def plan_rescue(
     cluster = backend.cluster
     if earlier is None and shown is None:
         shown = list_removable(make_intent(cluster, vm, mode), cluster)
-    plain = list_rescue_commands(cluster, vm, mode, earlier=earlier, shown=shown)
+    block = await plan_block(backend, vm, mode)
+    plain = list_rescue_commands(cluster, vm, mode, earlier=earlier, shown=shown, block=block)
     if mode is RescueMode.CUT:
         return RescuePlan(plain)
     diverted: Sequence[Hold] = ()
@@ -176,7 +197,7 @@ async def plan_rescue(
 
     def commands_with(holds: Sequence[Hold]) -> tuple[Command, ...]:
         return list_rescue_commands(
-            cluster, vm, mode, [*dict.fromkeys((*diverted, *holds))], earlier, shown
+            cluster, vm, mode, [*dict.fromkeys((*diverted, *holds))], earlier, shown, block
         )
 
     bystanders = await find_bystanders(backend, vm.id, commands_with, holds_migrations=True)

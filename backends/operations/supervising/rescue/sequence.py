@@ -19,7 +19,6 @@ from backends.analysis.preconditions import unprotected
 from backends.backend import Backend
 from backends.journal.intents import MoveIntent, RescueIntent
 from backends.model.cluster import VM, Cluster, Constraint, Fencing
-from backends.model.commands import resource_commands
 from backends.model.errors import (
     ClusterStopped,
     CommandFailed,
@@ -71,6 +70,7 @@ from backends.operations.supervising.rescue.location import (
     require_maintenance,
 )
 from backends.operations.supervising.rescue.mode import RescueMode
+from backends.operations.supervising.rescue.plan import make_guard, plan_block
 
 LOOK_AGAIN_S = 1.0
 SILENT_FOR_S = 60.0
@@ -155,8 +155,12 @@ async def _hold_vm_and_bystanders(
     if is_own_guard:
         arrived = [*find_arrived(run, intent)] if intent.kind == RescueMode.GUARD else []
         record_holds(run.entry, arrived)
-        holds = (resource_commands.hold(name, name), *(hold.begin(name) for hold in arrived))
+        vm, mode = require_vm(run.cluster, name), RescueMode(intent.kind)
+        block = await plan_block(run.backend, vm, mode)
+        holds = (make_guard(vm, mode, block), *(hold.begin(name) for hold in arrived))
         await run.during_copy(lambda _: holds, Stage.GUARDING)
+        if block:
+            await run.during_copy(lambda _: block, Stage.GUARDING)
         await run.until_vm(name, lambda vm: vm.maintenance, "maintenance", within_s=SHOWN_WITHIN_S)
     if find_guard(run.cluster, name) is None and not is_own_maintenance(run, name):
         # A colleague has set it by hand, perhaps only just now.

@@ -37,7 +37,7 @@ def list_detachments(name: str, removal: Removal) -> tuple[Command, ...]:
     ends the maintenance mode."""
     unmanage = edit_marks.for_now(resource_commands.set_meta(name, "is-managed", "false"), name)
     edits = (
-        resource_commands.hold(name, name),
+        resource_commands.hold(name, name, expires=False),
         unmanage,
         constraint_commands.end_probes(name),
         *removal.detachments,

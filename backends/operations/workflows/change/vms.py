@@ -87,7 +87,7 @@ def restart(request: Request) -> Change | str:
     vm = request.vm
     stop, start = stop_step(vm), start_step(vm)
     return _why_not_stoppable(request) or request.change_vm(
-        replace(stop, command=edit_marks.for_now(stop.command, vm.id)),
+        replace(stop, command=edit_marks.for_now(stop.command, vm.id, expires=True)),
         replace(start, command=edit_marks.permanent(start.command)),
     )
 

@@ -21,7 +21,7 @@ async def plan_unprotect(backend: Backend, entry: JournalEntry) -> tuple[Command
     rolling reboot."""
     if not (records := _list_records(entry)):
         return ()
-    editor = Editor(await backend.configuration(), new_owner(""))
+    editor = Editor(await backend.configuration(), new_owner(""), backend.read_clock())
     return tuple(filter(None, [editor.write((), records)]))
 
 

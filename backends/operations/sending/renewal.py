@@ -1,0 +1,100 @@
+"""Keeps the end dates of an operation's temporary settings from passing while it runs, and takes
+them off the holds that must not end by themselves."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections.abc import Sequence
+from contextlib import aclosing
+
+from backends.backend import ticking
+from backends.model.cluster import Cluster
+from backends.model.commands import resource_commands
+from backends.model.errors import VmferryError
+from backends.model.record import ON_FAIL, RENEWED_WITHIN_S, Record, format_date
+from backends.model.replace import replace
+from backends.operations.checks.on_fail_block import needs_block
+from backends.operations.progress import Stage
+from backends.operations.sending.run import Run
+from backends.operations.sending.waiter import has_fragile_copy
+from backends.operations.states import is_busy
+
+_URGENT_WITHIN_S = 30.0
+"""Until then, a renewal waits for the migrations that a write would endanger."""
+_PROBED_WITHIN_S = 5.0
+"""Until its probes have begun, a VM whose history was deleted seems to run nowhere."""
+_AGAIN_AFTER_S = 1.0
+
+
+async def tend_dates(run: Run) -> None:
+    """Until it is cancelled, postpone the run's end date whenever that comes near, and remove it
+    from the hold of a guest that Pacemaker does not find. Its end could start a second instance."""
+    run = replace(run, report=lambda _: None)
+    found_at = time.monotonic()
+    async with aclosing(ticking(run.backend)) as states:
+        async for cluster in states:
+            own = [each for each in cluster.records if each.run == run.life.run]
+            if not (lost := _list_lost(cluster, own)):
+                found_at = time.monotonic()
+            try:
+                if time.monotonic() - found_at > _PROBED_WITHIN_S:
+                    await _undate(run, lost)
+                elif _is_due(cluster, own, run.backend.read_clock()):
+                    await run.during_copy(lambda _: (), Stage.GUARDING)  # Each write renews.
+            except VmferryError as error:
+                logging.warning(
+                    "cannot change the end date of operation %s: %s", run.life.run, error
+                )
+                await asyncio.sleep(_AGAIN_AFTER_S)
+
+
+async def keep_holds(run: Run) -> None:
+    """Remove the end date from the holds that an operation leaves because their end would endanger
+    a guest. Those for a blocked VM keep it, since the block ends with them."""
+    cluster = run.cluster
+    guarded = {vm.id for vm in cluster.vms if vm.maintenance}
+    left = filter(_has_dated_hold, run.records)
+    kept = [r for r in left if r.cause in guarded or not needs_block(cluster, r.cause)]
+    if kept:
+        await run.until(lambda now: not has_fragile_copy(now))
+        await _undate(run, kept)
+
+
+async def _undate(run: Run, records: Sequence[Record]) -> None:
+    """Let these holds last until somebody ends them, unless they have ended meanwhile."""
+    keys = {each.key for each in records}
+    await run.during_copy(
+        lambda cluster: [
+            resource_commands.hold(each.resource, each.cause, " without an end date", expires=False)
+            for each in cluster.records
+            if each.key in keys and _has_dated_hold(each)
+        ],
+        Stage.GUARDING,
+    )
+
+
+def _has_dated_hold(record: Record) -> bool:
+    return record.maintenance is not None and record.maintenance.until is not None
+
+
+def _list_lost(cluster: Cluster, records: Sequence[Record]) -> list[Record]:
+    """Return the dated holds of VMs that run nowhere as far as Pacemaker knows. While a node is
+    unclean, it would fence that before it starts anything."""
+    held = ((each, cluster.vm(each.resource)) for each in records if _has_dated_hold(each))
+    lost = [each for each, vm in held if vm is not None and not vm.nodes and not vm.is_disabled]
+    if lost and (is_busy(cluster) or any(node.unclean for node in cluster.nodes)):
+        return []
+    return lost
+
+
+def _is_due(cluster: Cluster, records: Sequence[Record], now: float) -> bool:
+    """Return whether the end date has to be moved on now. A block only follows other dates."""
+    dated = (each for record in records for each in record.settings if each.name != ON_FAIL)
+    ends = (*(each.until for each in dated), *(record.bans_until for record in records))
+    end = min((each for each in ends if each and each > format_date(now)), default=None)
+    if end is None or cluster.stale_pacemaker() is not None:
+        return False
+    within_s = _URGENT_WITHIN_S if has_fragile_copy(cluster) else RENEWED_WITHIN_S
+    return end < format_date(now + within_s)
