@@ -264,12 +264,28 @@ def test_a_guest_is_kept_from_nodes_that_lack_what_it_needs(run, world):
     run("migrate wiki alpha --yes --allow-reboot", REFUSED)
 
 
-def test_an_offline_node_needs_consent_and_never_gets_the_guest(run, world):
+def test_an_offline_node_needs_consent_and_is_not_banned(run, world):
     world.kill("bravo")
     world.advance(120)
     run("adopt wiki --yes", REFUSED)
-    run("adopt wiki --yes --allow-unchecked")
-    assert [*world.state.rules] == ["wiki-not-on-bravo"]
+    said = run("adopt wiki --yes --allow-unchecked --verbose")
+    assert not world.state.rules
+    assert f"bravo is offline, and does not get {FILE}" in " ".join(said.split())
+
+
+def test_a_guest_is_not_drawn_to_an_offline_node_that_returns(run, world):
+    assert "resource-stickiness" not in run("adopt wiki --dry-run --verbose")
+    world.kill("bravo")
+    world.advance(120)
+    assert "resource-stickiness" in run("adopt wiki --dry-run --verbose")
+
+
+@pytest.mark.parametrize(("words", "is_banned"), [("", True), ("--needs fencing", False)])
+def test_a_node_in_standby_is_not_banned_for_what_pacemaker_may_start(run, world, words, is_banned):
+    world.execute(("crm_standby", "--node", "bravo", "--update", "on"))
+    world.advance(600)
+    world.state.hosts["bravo"].tells["devices"] = "link lo\n"
+    assert ("off bravo" in run(f"adopt wiki --dry-run {words}")) == is_banned
 
 
 OBSTACLES = {

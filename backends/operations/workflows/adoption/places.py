@@ -72,23 +72,23 @@ def _require_known_owners(cluster: Cluster, domain: str, running_on: Collection[
 def list_excluded(
     cluster: Cluster, configuration: CibResources, draft: Draft, found: Collection[str]
 ) -> Iterator[tuple[str, str]]:
-    """Yield the nodes on which the adopted VM must not run, such as offline nodes, each with the
-    reason. `found`: the nodes that have libvirt."""
+    """Yield the nodes on which the adopted VM must not run, each with the reason. `found`: the
+    nodes that are up and have libvirt. Being offline is no reason, since a ban would outlast it."""
     barred = [configuration.barred.get(each.id, ()) for each in draft.peers]
     for node in cluster.nodes:
         if node.kind is NodeKind.GUEST:
             yield node.name, "it is a guest node"
-        elif node.state in LOST:
-            yield node.name, "it is offline, so the definition cannot be copied there"
-        elif node.name not in found:
+        elif node.name not in found and node.state not in LOST:
             yield node.name, "libvirt is not installed there"
         elif barred and all(node.name in each for each in barred):
             yield node.name, "the other VMs may not run there either"
 
 
-def list_unfit(fitting: Fitting, name: str, home: str) -> Iterator[tuple[str, str]]:
+def list_unfit(
+    fitting: Fitting, name: str, home: str, *, needs_services: bool
+) -> Iterator[tuple[str, str]]:
     """Yield the nodes on which the VM could not even start, each with the reason. Raises `Refused`
-    if that is not known."""
+    if that is not known. `needs_services`: whether it is colocated with other resources."""
     _require_answers(fitting, name)
     faults = [each for each in fitting.report.affecting(name) if _calls_for_ban(each)]
     for node in fitting.context.cluster.nodes:
@@ -97,7 +97,7 @@ def list_unfit(fitting: Fitting, name: str, home: str) -> Iterator[tuple[str, st
         for fault in faults:
             if not fault.affects_start(name, home, node.name):
                 continue
-            is_started_later = node.standby and fitting.constraints and fault.node == node.name
+            is_started_later = node.standby and needs_services and fault.node == node.name
             if is_started_later and not fault.loses_data:
                 continue  # Pacemaker starts what the VM needs there when the standby ends.
             yield node.name, fault.seen

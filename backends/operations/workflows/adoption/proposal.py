@@ -69,6 +69,7 @@ from backends.operations.workflows.fixes.habits import list_peers
 from backends.operations.workflows.fixes.live_migration import why_harmful
 from backends.operations.workflows.fixes.shortcomings import Fitting, plan_fitting
 from backends.pacemaker.cib.edits import edited
+from backends.pacemaker.config.nvpairs import score_of
 from backends.pacemaker.xml import truth
 
 _STICKINESS = "10000"
@@ -111,13 +112,19 @@ async def propose_adoption(context: Context, domain: str, wishes: Wishes) -> Pro
     fitting = await examine()
     without_agent = await require_agent(backend, fitting.context, intent, hosts)
     require_no_resumption(fitting.report, intent)
-    if unfit := dict(list_unfit(fitting, name, home)):
+    needs_services = bool(list_needs(configuration, draft, fitting.constraints))
+    if unfit := dict(list_unfit(fitting, name, home, needs_services=needs_services)):
         limits |= unfit
         fitting = await examine()
 
     needs = list_needs(configuration, draft, fitting.constraints)
     constraints = (*needs, *_list_locations(cluster, configuration, name, limits))
     settings = (bare, *fitting.settings, *_list_overrides(draft, intent, fitting))
+    away = [n.name for n in cluster.nodes if n.state in LOST and n.kind is not NodeKind.GUEST]
+    unequipped = [node for node in away if node not in limits]
+    if unequipped and not _is_sticky(fitting, name):
+        # Otherwise Pacemaker could migrate the guest there at once, and lose it without its file.
+        settings += (_make_sticky(name),)
     primitive, actions = await _build_resource(backend, cib, intent, settings, constraints)
     edits = edit_marks.together(
         "create", (create(primitive), *constraints, resource_commands.hold(name, name))
@@ -136,7 +143,6 @@ async def propose_adoption(context: Context, domain: str, wishes: Wishes) -> Pro
         found,
     )
 
-    away = [n.name for n in cluster.nodes if n.state in LOST and n.kind is not NodeKind.GUEST]
     proposal = Proposal(
         context=context,
         plan=plan,
@@ -155,7 +161,13 @@ async def propose_adoption(context: Context, domain: str, wishes: Wishes) -> Pro
                 *fitting.remaining,
                 *describe_remedy(fitting, risks, intent, found[home]),
             ),
-            warnings=(*without_agent, *fitting.warnings, *utilization.warnings, _BY_HAND),
+            warnings=(
+                *(_warn_of_missing_file(node, plan) for node in unequipped),
+                *without_agent,
+                *fitting.warnings,
+                *utilization.warnings,
+                _BY_HAND,
+            ),
             not_checked=(
                 *(f"whether {n} runs {domain}, or starts it at boot" for n in away),
                 *fitting.not_checked,
@@ -219,13 +231,23 @@ async def _build_resource(
     """Return the new primitive, and what Pacemaker would do with it. It gets a stickiness only if
     Pacemaker would not leave it alone otherwise."""
     name = intent.name
-    sticky = (*settings, resource_commands.set_meta(name, "resource-stickiness", _STICKINESS))
+    sticky = (*settings, _make_sticky(name))
     for edits in (settings, sticky):
         primitive = await run_in_thread(fold, cib, name, edits)
         actions = await _predict_adoption(backend, intent, (create(primitive), *constraints))
         if all(action.resource != name for action in actions):
             break
     return primitive, actions
+
+
+def _is_sticky(fitting: Fitting, name: str) -> bool:
+    """Return whether the new VM would stay where it is when an empty node joins."""
+    meta = fitting.context.configuration.resources[name].meta
+    return (score_of(meta.get("resource-stickiness")) or 0) > 0
+
+
+def _make_sticky(name: str) -> Command:
+    return resource_commands.set_meta(name, "resource-stickiness", _STICKINESS)
 
 
 def _why_disturbing(cluster: Cluster, name: str, actions: Sequence[Action]) -> str | None:
@@ -291,6 +313,15 @@ async def _predict_adoption(
             fix="check quorum, the node's capacity, and whether the VM's dependencies run there",
         )
     return others
+
+
+def _warn_of_missing_file(node: str, plan: Adoption) -> str:
+    """Return the warning for an offline node, which cannot be given the config file."""
+    return (
+        f"{node} is offline, and does not get {plan.path}. Unless it shares that file, copy it "
+        f"there when {node} is back, or a migration to {node} can stop the guest. "
+        f"`vmferry doctor {plan.intent.name}` then checks the node"
+    )
 
 
 def _describe_guest(cluster: Cluster, plan: Adoption) -> Iterator[Remark]:
