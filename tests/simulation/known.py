@@ -86,16 +86,8 @@ KNOWN_COMPLAINTS = {
     "187 migrate source-stops-services@4 source-silent@5": {Limit.PIN: [UNNAMED_CONSTRAINT]},
     # The shutdown of alpha migrates web2 as soon as the stalled migration of web1 is aborted.
     # libvirt dies at that instant, so both the migration and the stop of web2 fail.
-    "187 migrate source-stops-services@4 copy-stalls@5 source-silent@10": {
-        Limit.NODE_SHUTDOWN: [
-            "web2 was to be stopped",
-            "alpha was fenced",
-            "web1 was stopped",
-            "web1 was ended without a shutdown",
-            "web2 was stopped",
-            "web2 was ended without a shutdown",
-            "app1 was to be stopped",
-        ],
+    "187 migrate source-stops-services@4 copy-stalls@5 source-silent@9": {
+        Limit.NODE_SHUTDOWN: ["web2 was to be stopped", "web2 was stopped"],
         Limit.PIN: [UNNAMED_CONSTRAINT],
     },
     # db is held as a dependent of web1, so no monitor finds it dead until the stalled copy ends.

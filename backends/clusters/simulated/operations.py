@@ -64,6 +64,7 @@ def settle(state: State) -> None:
         action = wanted.get(guest.id)
         if action is not None and (action.kind, action.target) == (activity.kind, activity.target):
             del wanted[guest.id]
+            activity.epoch = state.version.epoch
         else:
             state.engage(guest, None)
     for vm, action in wanted.items():
@@ -80,6 +81,7 @@ def _begin(state: State, guest: Guest, action: Action) -> None:
     activity = Activity(
         action.kind, Stage.REQUESTED, guest.host, action.target, state.now, REQUEST_S
     )
+    activity.epoch = state.version.epoch
     state.engage(guest, activity)
 
 

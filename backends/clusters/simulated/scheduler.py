@@ -251,9 +251,7 @@ def _best(
         usage.move(guest, here, best)
         return best
     own = scores.get(guest.id, {})
-    # On equal scores, a migration under way goes on to its target.
-    activity = guest.activity
-    heading = activity.target if activity is not None and activity.in_flight else None
+    heading = _find_heading(state, guest.activity)
 
     def may_run(node: str) -> bool:
         return (
@@ -276,6 +274,15 @@ def _best(
     best = next(filter(may_run, nodes), None)
     usage.move(guest, here, best)
     return best
+
+
+def _find_heading(state: State, activity: Activity | None) -> str | None:
+    """Return the node that wins a tie: the target of a migration under way, or of one that waits in
+    the same transition. Pacemaker does not plan again just because another migration has ended."""
+    if activity is None or activity.kind is not ActionKind.MIGRATE:
+        return None
+    is_planned = activity.in_flight or activity.epoch == state.version.epoch
+    return activity.target if is_planned else None
 
 
 def _is_split(state: State, guest: Guest) -> bool:

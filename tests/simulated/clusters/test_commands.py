@@ -208,3 +208,17 @@ def test_standby_empties_the_node_and_obeys_the_migration_limit(world: World) ->
     node = world.cluster().node("alpha")
     assert node is not None and node.state is NodeState.STANDBY
     assert not [vm.id for vm in world.cluster().vms if vm.node == "alpha"]
+
+
+def test_a_waiting_migration_keeps_its_target_when_another_one_ends():
+    world = World.of(4, 16)
+    state = world.state
+    state.migration_limit = 1
+    world.guest("api").waits_for = "cache"  # That follows api, and here gets ahead of it.
+    boots = {name: guest.boots for name, guest in state.guests.items()}
+    world.execute(("crm_standby", "--node", "charlie", "--update", "on"))
+    world.advance(1)
+    planned = {name: world.guest(name).activity.target for name in state.busy}
+    world.advance(600)
+    assert {name: world.guest(name).host for name in planned} == planned
+    assert {name: guest.boots for name, guest in state.guests.items()} == boots
