@@ -89,7 +89,9 @@ def written_as_planned(backend: Backend) -> list[str]:
 
 def as_planned(command: str) -> str:
     command = re.sub(r'(vmferry-since" value=")[^"]*', r"\1TIME", command)
-    return re.sub(r'(vmferry-[^"&]*?-|vmferry-run" value=")[0-9a-f]{8}\b', r"\1RUN", command)
+    return re.sub(
+        r'(vmferry-[^"&]*?-|vmferry-(?:run|temporary)" value=")[0-9a-f]{8}\b', r"\1RUN", command
+    )
 
 
 def outline(commands: Iterable[object]) -> list[str]:

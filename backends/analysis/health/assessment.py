@@ -37,7 +37,7 @@ from backends.analysis.health.holdups import (
     advise_manual_fencing,
     list_lost_members,
 )
-from backends.analysis.health.leftovers import judge_left_off, judge_leftovers
+from backends.analysis.health.leftovers import find_block_ends, judge_left_off, judge_leftovers
 from backends.analysis.health.lifting import advise_on_bans
 from backends.analysis.health.migrations import judge_migrations
 from backends.analysis.health.power import is_expected, judge_power
@@ -105,6 +105,8 @@ class _Judged(NamedTuple):
     """What has become of its guest, if that is down or misplaced."""
     unmanaged: str | None
     """Why Pacemaker leaves it alone, if it does."""
+    blocked_until: str | None
+    """When its temporary `on-fail=block` ends, unless an operation is about to recover it."""
 
 
 def judge_health(cluster: Cluster, known: HealthInputs) -> Health:
@@ -154,12 +156,14 @@ class HealthAssessor:
             return
         failures = _by_resource(cluster.failures)
         before, self._vms = self._vms, {}
+        block_ends = find_block_ends(cluster)
         for vm in vms:
             mobility, fault = known.mobilities.get(vm.id), faults.get(vm.node or "", "")
             own, last = failures.pop(vm.id, ()), before.get(vm.id)
             texts = tuple(failure_text(each, known.errors) for each in own) if own else ()
             unmanaged = None if vm.managed else unmanaged_text(cluster, vm)
-            facts = (vm, mobility, texts, fault, _outage(cluster, vm, own, known), unmanaged)
+            outage = _outage(cluster, vm, own, known)
+            facts = (vm, mobility, texts, fault, outage, unmanaged, block_ends.get(vm.id))
             if last is None or last[0].vm is not vm or last[0] != facts:
                 now = _Judged(*facts)
                 last = now, (*_of_vm(now), *_of_mobility(now))
@@ -453,6 +457,8 @@ def _of_vm(known: _Judged) -> Iterator[Problem]:
         where = f" on {vm.node}" if vm.node else ""
         gone = ", where libvirt cannot find its guest" if vm.missing else ""
         why = f", because {failures[-1]}" if failures else ""
+        if known.blocked_until and vm.state is VMState.BLOCKED:
+            why += f"; Pacemaker will restart it at {known.blocked_until}"
         text, steps = f"{vm.id} {state_text(vm)}{where}{gone}{why}", _steps_for_state(vm)
         yield Problem(grade, ProblemKind.STATE, text, vm.id, fault=known.fault or own, steps=steps)
     elif vm.failed and not failures:

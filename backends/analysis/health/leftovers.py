@@ -12,7 +12,7 @@ from backends.model.cluster import Cluster
 from backends.model.cluster_shell import in_shell
 from backends.model.commands.node_commands import MARK_TIME, unmark_for_reboot
 from backends.model.errors import Refused
-from backends.model.record import Life, Record, describe_settings
+from backends.model.record import ON_FAIL, Life, Record, describe_settings
 from backends.model.replace import replace
 
 _LIVES = {
@@ -49,17 +49,18 @@ def describe_cost(record: Record) -> str:
 
 def _list_costs(record: Record) -> Iterator[str]:
     name = record.resource
-    values = {each.name: each.value.casefold() for each in record.settings}
+    values = {each.name: each.value.casefold() for each in record.in_force}
+    until = f" until {record.until}" if record.until else ""
     if record.maintenance is not None:
-        yield f"Pacemaker neither monitors nor restarts {name}"
+        yield f"Pacemaker neither monitors nor restarts {name}{until}"
         return  # Nothing else has an effect meanwhile.
     if values.get("target-role") == "stopped":
-        yield f"Pacemaker keeps {name} stopped"
+        yield f"Pacemaker keeps {name} stopped{until}"
     if record.bans:
         yield f"{name} cannot fail over to a node from which it is banned"
     if record.forbids_migration:
         yield f"Pacemaker reboots {name} whenever it moves it"
-    if "on-fail" in values:
+    if ON_FAIL in values:
         yield f"if a migration fails, Pacemaker will not restart {name}"
 
 
@@ -115,6 +116,16 @@ def require_readable(cluster: Cluster, resource: str) -> None:
 def list_leftovers(cluster: Cluster) -> list[Record]:
     """Return the records whose operation is not known to run."""
     return [each for each in cluster.records if not is_under_way(cluster, each)]
+
+
+def find_block_ends(cluster: Cluster) -> dict[str, str]:
+    """Return when the `on-fail=block` ends that a dead operation has left, by VM."""
+    return {
+        record.resource: setting.until
+        for record in list_leftovers(cluster)
+        for setting in record.in_force
+        if setting.name == ON_FAIL and setting.until is not None
+    }
 
 
 def judge_leftovers(cluster: Cluster) -> Iterator[Problem]:

@@ -188,6 +188,7 @@ class SettingSchema(Strict):
     value: str
     before: str | None
     operation: str | None
+    until: str | None
 
 
 class RecordSchema(Strict):

@@ -81,7 +81,13 @@ def _record(record: Record) -> Document:
         "unreadable": describe_settings(record) if record.unreadable else None,
         "prefers": record.prefers,
         "settings": [
-            {"name": s.name, "value": s.value, "before": s.before, "operation": s.operation}
+            {
+                "name": s.name,
+                "value": s.value,
+                "before": s.before,
+                "operation": s.operation,
+                "until": s.until,
+            }
             for s in record.settings
         ],
     }

@@ -152,7 +152,8 @@ def make_guard(vm: VM, mode: RescueMode, block: Sequence[Command] = ()) -> Comma
 
 async def plan_block(backend: Backend, vm: VM, mode: RescueMode) -> tuple[Command, ...]:
     """Return the edits that protect the VM of an abort beyond the end date of its guard."""
-    if mode != RescueMode.ABORT or vm.blocks_on_failure or not await can_protect(backend, [vm]):
+    is_needed = mode == RescueMode.ABORT and not (vm.blocks_on_failure or vm.maintenance)
+    if not (is_needed and await can_protect(backend, [vm])):
         return ()
     safeguards = Safeguards((Safeguard(vm.id, DEFAULT_MAX_PAUSE_MS, protect=True),))
     return list_overrides(backend.cluster, safeguards, [vm.id])
