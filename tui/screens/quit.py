@@ -58,11 +58,13 @@ def describe_dropped(controller: Controller) -> Iterator[str]:
     cluster = runner.backend.cluster
     for action in runner.unsent:
         yield f"vmferry has quit before {action.what}"
+    # The write of such a move may have reached the cluster without showing yet.
+    journaled = {intent.resource for _, intent in runner.journal.unfinished(cluster)}
     cancelled: dict[str, list[str]] = {}
     for item in queue.having(ItemState.QUEUED, ItemState.RUNNING) if queue else ():
         vm = cluster.vm(item.vm)
-        has_begun = item.migration is not None or cluster.migration(item.vm) is not None
-        if vm is not None and vm.node != item.move.node and not has_begun:
+        may_have_begun = item.migration is not None or item.vm in journaled
+        if vm is not None and vm.node != item.move.node and not may_have_begun:
             cancelled.setdefault(item.move.node, []).append(vm.id)
     for node, vms in cancelled.items():
         moves, were = ("move", "was") if len(vms) == 1 else ("moves", "were")

@@ -87,8 +87,12 @@ def state_words(backend: Backend, vm_id: str) -> str:
 
 def place_words(backend: Backend, vm_id: str) -> str:
     """The current state and node of the VM as text."""
-    vm = _current_vm(backend, vm_id)
-    return standing_text(vm) if vm else f"it is not known where {vm_id} is now"
+    vm, migration = _current_vm(backend, vm_id), backend.cluster.migration(vm_id)
+    if vm is None:
+        return f"it is not known where {vm_id} is now"
+    if migration is not None and migration.target:
+        return f"{vm_id} is still on its way to {migration.target}"
+    return standing_text(vm)
 
 
 def arrival_words(backend: Backend, actions: Sequence[Action]) -> str:
