@@ -152,6 +152,8 @@ class Estimate(Struct, frozen=True):
     """The VM's own, of `migrate_to`."""
     port: str = FREE_PORT
     """Where the target waits for the memory, once the migration is tuned."""
+    can_throttle: bool = False
+    """Whether vmferry could add auto-converge to the VM's own options."""
     ends: Ends = Ends()
     """Asked only for a migration that could use an option."""
 

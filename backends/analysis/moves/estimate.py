@@ -95,6 +95,7 @@ def estimate_migration(
         bytes_per_s=speed,
         option=option,
         worst=worst,
+        can_throttle=_can_throttle(vm) and vm.settings.migrate_to is not None,
         slowest_bytes_per_s=alone.bytes_per_s,
         line_bytes_per_s=basis.line_bytes_per_s if basis else None,
     )
@@ -175,11 +176,10 @@ def fit_options(vm: VM, estimate: Estimate) -> tuple[str, ...]:
     return tuple(option for option in list_useful_options(vm, estimate) if is_safe[option])
 
 
-def can_throttle(vm: VM) -> bool:
+def _can_throttle(vm: VM) -> bool:
     """Return whether the VM migrates without auto-converge, and could be given it."""
-    options = vm.settings.options_of_virsh
-    is_tunable = vm.settings.migrate_to is not None and vm.settings.migrate_options is not None
-    return is_tunable and AUTO_CONVERGE not in options and "--postcopy" not in options
+    own = vm.settings.migrate_options
+    return own is not None and AUTO_CONVERGE not in own and "--postcopy" not in own
 
 
 def after_stall(estimate: Estimate) -> Estimate:
@@ -196,7 +196,7 @@ def list_useful_options(vm: VM, estimate: Estimate) -> tuple[str, ...]:
     # A guest that would finish with the line to itself gets that, and is not throttled.
     slowest = estimate.slowest_bytes_per_s or worst.bytes_per_s
     busy = estimate.is_busy or (estimate.dirty_rate_bytes_per_s or 0) > BUSY * slowest
-    throttles = busy and AUTO_CONVERGE not in own and "--postcopy" not in own
+    throttles = busy and _can_throttle(vm)
     has_spare_link = (estimate.link_bytes_per_s or 0) > 1.5 * ONE_STREAM[1]
     splits = (
         has_spare_link

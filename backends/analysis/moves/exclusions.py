@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable
 from enum import Enum, auto
 
 from msgspec import Struct
 
 from backends.analysis.constraints import list_bans_in_force
+from backends.analysis.op_history import failed_migration
 from backends.model.cluster import VM, Cluster, Node, NodeState, Obstacle
 from backends.model.plan import Action, ActionKind
 
@@ -86,9 +87,26 @@ def why_cannot_keep(
     for obstacle in vm.obstacles:
         if obstacle.node == node and not obstacle.is_preference and obstacle not in tolerated:
             return Exclusion(vm.id, node, Reason.OBSTACLE, obstacle.reason)
-    for service in _list_stopping_services(cluster, node, actions):
-        return Exclusion(vm.id, node, Reason.SERVICE, service)
+    if services := list_stopping_services(cluster, node, actions):
+        return Exclusion(vm.id, node, Reason.SERVICE, services[0])
     return None
+
+
+def list_departing(cluster: Cluster) -> list[str]:
+    """Return the managed VMs on the target of a running or failed migration, if that node cannot
+    keep them for the same reason as the migrating VM."""
+    targets = {vm.id: failed.target for vm in cluster.vms if (failed := failed_migration(vm))}
+    targets |= {each.vm: each.target for each in cluster.migrations}
+
+    def find_cause(vm: VM | None, node: str | None) -> tuple[str, Reason, str] | None:
+        found = why_cannot_keep(cluster, vm, node) if vm and node else None
+        if found is None or found.reason in (Reason.LOST, Reason.PENDING):
+            return None
+        return found.node, found.reason, found.detail
+
+    causes = {find_cause(cluster.vm(name), target) for name, target in targets.items()} - {None}
+    managed = (vm for vm in cluster.vms if not (vm.maintenance or failed_migration(vm)))
+    return [vm.id for vm in managed if find_cause(vm, vm.node) in causes] if causes else []
 
 
 def is_lost(cluster: Cluster, node: str | None) -> bool:
@@ -110,14 +128,9 @@ def _judge_node(node: Node | None) -> Reason | None:
     return Reason.PENDING if node.state is NodeState.PENDING else None
 
 
-def _list_stopping_services(
-    cluster: Cluster, node: str, actions: Collection[Action]
-) -> Iterator[str]:
-    """Yield the services that the actions interrupt on this node. One that only moves away with a
+def list_stopping_services(cluster: Cluster, node: str, actions: Iterable[Action]) -> list[str]:
+    """Return the services that the actions interrupt on this node. One that only moves away with a
     VM, such as its address, is none of them."""
-    for action in actions:
-        resource = cluster.resource(action.primitive)
-        if resource is None or resource.is_fence_device or action.is_blocked:
-            continue
-        if action.kind in _STOPS and (action.source or action.target) == node:
-            yield resource.id
+    stops = (a for a in actions if a.kind in _STOPS and (a.source or a.target) == node)
+    resources = filter(None, (cluster.resource(each.primitive) for each in stops))
+    return [each.id for each in resources if not each.is_fence_device]

@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import product
 
-from backends.clusters.simulated.state import Guest, State
+from backends.clusters.simulated.state import Guest, Stage, State
 from backends.model.plan import Action, ActionKind
 from backends.model.resources import Resource, ResourceKind
 
@@ -115,7 +115,8 @@ def list_without_storage(state: State) -> Iterator[tuple[Guest, str]]:
 
 def starts_and_stops(before: State, after: State) -> Iterator[Action]:
     """What new target roles do to the fence device and the clones. Groups follow their VMs. Of the
-    clones that a standby stops, only those under a guest that stays are listed."""
+    clones that a standby stops, only those under a guest that stays or arrives are listed."""
+    yield from _list_stops_on_targets(after)
     for guest in after.guests.values():
         for clone, node in _list_unwanted(after, guest):
             if after.hosts[node].stands_by and not before.hosts[node].stands_by:
@@ -129,6 +130,17 @@ def starts_and_stops(before: State, after: State) -> Iterator[Action]:
             yield from (Action(ActionKind.STOP, new.id, node) for node, _ in old.roles)
         elif not old.roles:
             yield from (Action(ActionKind.START, new.id, None, node) for node, _ in new.roles)
+
+
+def _list_stops_on_targets(state: State) -> Iterator[Action]:
+    """The stops of the clones that a guest needs on a node in standby, to which it migrates."""
+    for guest in map(state.guests.__getitem__, state.busy):
+        activity = guest.activity
+        if activity is None or activity.stage is not Stage.MIGRATE_TO or activity.target is None:
+            continue
+        for clone in guest.needs if state.hosts[activity.target].stands_by else ():
+            if _primitive(state, instance_of(clone), "", clone, []).managed:
+                yield Action(ActionKind.STOP, instance_of(clone), activity.target)
 
 
 def _is_on(value: str | None) -> bool:

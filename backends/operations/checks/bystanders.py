@@ -15,10 +15,11 @@ from itertools import product
 from msgspec import Struct
 
 from backends.aio.threads import run_in_thread
+from backends.analysis.moves.exclusions import list_departing
 from backends.analysis.stops import INTERRUPTING
 from backends.backend import Backend
 from backends.model.change import Hold
-from backends.model.cluster import LOST, Cluster
+from backends.model.cluster import LOST, Cluster, Phase
 from backends.model.plan import Action, ActionKind, Command, drop_pending
 from backends.model.resources import ResourceKind
 from backends.model.text import some_of
@@ -57,7 +58,13 @@ async def find_bystanders(
     """
     cluster = backend.cluster
     holds: tuple[Hold, ...] = ()
-    actions = await predict_side_effects(backend, commands_with(holds))
+    departing = await _find_departing(backend) - {resource}
+
+    async def predict() -> tuple[Action, ...]:
+        predicted = await predict_side_effects(backend, commands_with(holds))
+        return tuple(each for each in predicted if each.resource not in departing)
+
+    actions = await predict()
     lasting = await predict_lasting_effects(backend, commands_with(holds)) if actions else []
     for _ in range(_MOST_ROUNDS):
         names = _find_disturbed(cluster, actions, lasting)
@@ -69,8 +76,18 @@ async def find_bystanders(
         if more == holds or (most is not None and len(more) > most):
             break
         holds = more
-        actions = await predict_side_effects(backend, commands_with(holds))
+        actions = await predict()
     return Bystanders(holds, actions, bool(_find_disturbed(cluster, actions, lasting)))
+
+
+async def _find_departing(backend: Backend) -> set[str]:
+    """Return the VMs that Pacemaker is about to take off a migration's target, as after its
+    standby. If one were held, its storage would stop under it. A rescue lets them leave first."""
+    cluster = backend.cluster
+    begun = {m.vm for m in cluster.migrations if m.phase not in (Phase.REQUESTED, Phase.WAITING)}
+    if not (waiting := {*list_departing(cluster)} - begun):
+        return set()
+    return waiting & {each.resource for each in await backend.simulate(()) if not each.is_blocked}
 
 
 def _find_disturbed(

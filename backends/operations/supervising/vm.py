@@ -17,8 +17,7 @@ from backends.analysis.moves.convergence import (
     explain_abort,
     first_pause_ms,
 )
-from backends.analysis.moves.estimate import can_throttle
-from backends.analysis.moves.exclusions import Exclusion
+from backends.analysis.moves.exclusions import Exclusion, Reason
 from backends.analysis.moves.link import list_rivals
 from backends.analysis.moves.outcome import MoveOutcome, outcome_so_far
 from backends.analysis.op_history import calls, failed_migration, runs_on_after_failure
@@ -26,7 +25,7 @@ from backends.model.change import Hold
 from backends.model.cluster import VM, Cluster, Migration, Obstacle, Phase, VMState
 from backends.model.commands import guest_commands
 from backends.model.errors import CommandFailed, Refused, VmferryError, WorkflowFailed
-from backends.model.migration import DEFAULT_MAX_PAUSE_MS
+from backends.model.migration import AUTO_CONVERGE, DEFAULT_MAX_PAUSE_MS
 from backends.model.plan import Action
 from backends.model.record import Life
 from backends.model.replace import replace
@@ -54,11 +53,14 @@ from backends.operations.supervising.rescue.absence import has_died
 from backends.operations.supervising.rescue.connections import ask_connections
 from backends.operations.supervising.rescue.guard import guard_and_abort, guard_copy
 from backends.operations.supervising.rescue.jobs import NO_DOMAIN, end_copy
-from backends.operations.supervising.rescue.location import finish_arrivals
+from backends.operations.supervising.rescue.location import skip_waiting_stops
 from backends.operations.supervising.rescue.recovery import blocking_migration, recover
+from backends.operations.supervising.rescue.storage import hold_storage
 
 StepWork = Coroutine[Any, Any, None]
 """What a step does in its own task."""
+_KEEPS_NO_STORAGE = (Reason.LOST, Reason.SHUTDOWN)
+"""A node that leaves the cluster must not do so with its cluster file system still mounted."""
 
 
 class _Claimant(Struct, frozen=True):
@@ -234,8 +236,9 @@ class SupervisedVM:
         claim, safeguards = self.claim, self.run.safeguards
         if claim is None or not claim.is_move or not self.claiming_run.terms.policy.tune:
             return False
-        is_measured = any(each.vm == vm.id and each.worst for each in safeguards.forecasts)
-        return is_measured and vm.id not in safeguards.denied and can_throttle(vm)
+        if vm.id in safeguards.denied or AUTO_CONVERGE in vm.settings.options_of_virsh:
+            return False
+        return any(each.vm == vm.id and each.can_throttle for each in safeguards.forecasts)
 
     def _judge_state(
         self, vm: VM, migration: Migration | None, running: Collection[Step]
@@ -323,7 +326,7 @@ class SupervisedVM:
             case Step.END_HOLDS:
                 return self._end_futile_holds()
             case Step.SKIP_STOP:
-                return finish_arrivals(self.run)
+                return skip_waiting_stops(self.run)
             case Step.CHECK_ARRIVAL:
                 return self._check_arrival(vm, is_move=now.is_move)
             case Step.DONE if now.claim:
@@ -369,21 +372,37 @@ class SupervisedVM:
         explanation = self._word_abort(migration, copy, cause, exclusion)
         self._last_abort = Abort(migration.target, cause, explanation)
         if step is Step.ABORT:
-            return self._abort(now.vm, migration.source)
+            return self._abort(now.vm, migration.source, exclusion)
         self._enter_state(WatchState.GUARDING)
         protection = now.safeguard if now.is_protected else None
-        return self._guard_and_abort(now.vm, migration.source, protection)
+        return self._guard_and_abort(now.vm, migration.source, protection, exclusion)
 
-    async def _abort(self, vm: VM, source: str) -> None:
-        """Abort libvirt's migration job on the source, without setting maintenance mode."""
+    async def _hold_storage(self, exclusion: Exclusion | None) -> None:
+        """Keep the abort from killing the guests of a target whose storage is about to stop. If
+        that fails, the abort still saves this guest."""
+        if exclusion is None or exclusion.reason in _KEEPS_NO_STORAGE:
+            return
+        try:
+            await hold_storage(self.run, self.id, exclusion.node)
+        except VmferryError as error:
+            what = f"the storage on {exclusion.node} may stop under its guests"
+            self.run.report(note(self.id, with_reason(what, error.what)))
+
+    async def _abort(self, vm: VM, source: str, exclusion: Exclusion | None) -> None:
+        """Abort libvirt's migration job on the source, without putting the VM into maintenance
+        mode."""
+        await self._hold_storage(exclusion)
         try:
             await end_copy(self.run, vm, source)
         except VmferryError:
             self._update_copy(is_being_aborted=False)  # If it goes on, it is aborted again.
             raise
 
-    async def _guard_and_abort(self, vm: VM, source: str, protection: Safeguard | None) -> None:
+    async def _guard_and_abort(
+        self, vm: VM, source: str, protection: Safeguard | None, exclusion: Exclusion | None
+    ) -> None:
         """Abort the migration under temporary maintenance mode. After an error, allow a retry."""
+        await self._hold_storage(exclusion)
         try:
             await guard_and_abort(self.run, vm, source, protection)
         except VmferryError as error:

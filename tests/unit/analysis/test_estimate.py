@@ -20,6 +20,7 @@ from backends.model.cluster import VM, Cluster, Operation, VMState
 from backends.model.errors import BadConfiguration
 from backends.model.findings import Facts, ProbeResult
 from backends.model.migration import (
+    Ends,
     Estimate,
     GuestSample,
     MigrationPolicy,
@@ -51,6 +52,7 @@ def migrated(name="web", took_s=65, at=1000.0, rc=0, status=0, **properties):
     return replace(large_vm(), **usual | properties)
 
 
+NEW = Ends((9, 2, 1), (9, 2, 1), can_close=True)
 IDLE = GuestSample(0, None, 2 * GiB)
 COUNTED = MigrationResult("web", "bravo", "alpha", 65, 64 * GiB)
 
@@ -69,15 +71,33 @@ COUNTED = MigrationResult("web", "bravo", "alpha", 65, 64 * GiB)
 )
 def test_options_are_added_only_where_they_help_and_fit(own, link_gib, dirty_gib, added):
     sample = GuestSample(dirty_gib * GiB, link_bytes_per_s=link_gib * GiB)
-    estimate = forecast(large_vm(own), sample)
+    estimate = replace(forecast(large_vm(own), sample), ends=NEW)
     assert [each.split()[0] for each in fit_options(large_vm(own), estimate)] == added
+
+
+@pytest.mark.parametrize(
+    ("changes", "is_added"),
+    [
+        ({}, True),
+        ({"source_qemu": (9, 2, 0)}, False),
+        ({"target_qemu": (9, 2, 0)}, False),
+        ({"source_qemu": None}, False),
+        ({"target_qemu": None}, False),
+        ({"can_close": False}, False),
+        ({"can_close": None}, False),
+    ],
+)
+def test_parallel_streams_need_a_new_qemu_at_both_ends_and_a_way_to_close_them(changes, is_added):
+    estimate = forecast(large_vm(), GuestSample(0, link_bytes_per_s=12 * GiB))
+    estimate = replace(estimate, ends=replace(NEW, **changes))
+    assert bool(fit_options(large_vm(), estimate)) is is_added
 
 
 def test_a_copy_over_rdma_gets_no_parallel_streams():
     settings = VMSettings(migrate_options="", route=(("migrateuri", "rdma://%n"),))
     vm = replace(large_vm(), settings=settings)
     estimate = forecast(vm, GuestSample(0, link_bytes_per_s=12 * GiB))
-    assert fit_options(vm, estimate) == ()
+    assert fit_options(vm, replace(estimate, ends=NEW)) == ()
 
 
 @pytest.mark.parametrize(
@@ -188,7 +208,9 @@ def test_a_guest_is_busy_only_near_a_known_speed(dirty_gib, is_timed, is_busy, f
     estimate = forecast(large_vm(), sample, others=[migrated()] if is_timed else [])
     assert (estimate.is_busy, estimate.finishes) == (is_busy, finishes)
     assert (estimate.expected_s is not None) is (finishes is True)
-    assert fit_options(large_vm(), estimate) == ("--auto-converge",)
+    for qemu in ((9, 1, 3), (9, 2, 0), None):
+        options = fit_options(large_vm(), replace(estimate, ends=Ends(qemu)))
+        assert options == ("--auto-converge",) * (qemu == (9, 1, 3) or finishes is False)
 
 
 def test_all_busy_guests_share_one_sentence():

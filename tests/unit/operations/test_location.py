@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -55,7 +56,7 @@ async def test_a_migration_that_ends_after_its_history_was_deleted_is_looked_at_
     monkeypatch.setattr(location, "_probe_again", probe_again)
     monkeypatch.setattr(location, "require_maintenance", in_maintenance)
     run = Run(
-        SimpleNamespace(cluster=make_cluster(running)),
+        Mock(cluster=make_cluster(running)),
         None,
         lambda _: None,
         None,

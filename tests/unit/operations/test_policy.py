@@ -4,10 +4,11 @@ import pytest
 
 from backends.analysis.moves.outcome import MoveOutcome
 from backends.model.change import Hold
-from backends.model.cluster import Migration, NodeState, Phase, VMState
+from backends.model.cluster import Migration, NodeState, Obstacle, Phase, VMState
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
+from backends.model.resources import Resource
 from backends.operations.checks.hold_release import Evidence, Go, Guard, Release, judge_release
 from backends.operations.checks.safeguards import Safeguard
 from backends.operations.outcome import Setback, conclude, note_setbacks
@@ -77,6 +78,55 @@ def test_the_pause_is_not_raised_once_all_memory_is_sent(remaining_bytes, step):
 def test_only_a_partition_with_quorum_gives_up_a_lost_target(quorum, step):
     cluster = with_node(copying().cluster, "bravo", NodeState.UNCLEAN)
     assert next_step(copying(cluster=replace(cluster, quorum=quorum))) is step
+
+
+@pytest.mark.parametrize(
+    ("state", "step"),
+    [
+        (NodeState.STANDBY, Step.ABORT),
+        (NodeState.MAINTENANCE, Step.ABORT),
+        (NodeState.PENDING, Step.CHECK_REPLICA),
+    ],
+)
+def test_a_target_that_takes_no_vm_is_given_up_at_once(state, step):
+    assert next_step(copying(cluster=with_node(copying().cluster, "bravo", state))) is step
+
+
+RED = Obstacle("bravo", "the node's health is red")
+
+
+@pytest.mark.parametrize(
+    ("obstacle", "tolerated", "state", "step"),
+    [
+        (RED, (), WatchState.GUARDED, Step.ABORT),
+        (RED, (), WatchState.MIGRATING, Step.CHECK_REPLICA),  # The scheduler has not objected.
+        (RED, (RED,), WatchState.GUARDED, Step.CHECK_REPLICA),
+        (replace(RED, node="charlie"), (), WatchState.GUARDED, Step.CHECK_REPLICA),
+        (replace(RED, is_preference=True), (), WatchState.GUARDED, Step.CHECK_REPLICA),
+    ],
+)
+def test_a_new_obstacle_on_the_target_ends_a_guarded_copy(obstacle, tolerated, state, step):
+    web1, copy = replace(copying().vm, obstacles=(obstacle,)), replace(COPY, tolerated=tolerated)
+    assert next_step(copying(vm=web1, copy=copy, state=state)) is step
+
+
+@pytest.mark.parametrize(
+    ("action", "step"),
+    [
+        (Action(ActionKind.STOP, "fs:1", "bravo"), Step.ABORT),
+        (Action(ActionKind.RECOVER, "fs:1", "bravo", "bravo"), Step.ABORT),
+        (Action(ActionKind.STOP, "fs:0", "alpha"), Step.CHECK_REPLICA),
+        (Action(ActionKind.STOP, "fencing", "bravo"), Step.CHECK_REPLICA),
+        (Action(ActionKind.STOP, "web1", "bravo"), Step.CHECK_REPLICA),
+    ],
+)
+def test_a_guarded_guest_does_not_arrive_where_its_storage_is_about_to_stop(action, step):
+    resources = (Resource("fs"), Resource("fencing", agent="stonith:fence_ipmilan"))
+    cluster, copy = (
+        replace(copying().cluster, resources=resources),
+        replace(COPY, predicted=(action,)),
+    )
+    assert next_step(copying(cluster=cluster, copy=copy, state=WatchState.GUARDED)) is step
 
 
 HEALTHY = make_cluster(vm("web1"), vm("db", "bravo"))

@@ -27,8 +27,8 @@ from backends.operations.progress import ProgressCallback, Stage
 from backends.operations.sending.run import Run, start_run
 from backends.operations.states import require_vm
 from backends.operations.supervising.rescue.connections import (
-    ask_connections,
     close_dead_connections,
+    is_stuck,
 )
 from backends.operations.supervising.rescue.mode import RescueMode
 
@@ -80,7 +80,7 @@ async def require_job_control(backend: Backend, vm: VM, source: str) -> None:
     job = await ask_job(backend, source, vm.domain or vm.id)
     if vm.domain is not None and NO_DOMAIN in job.error:
         raise Refused("the guest has already switched over: let the migration finish")
-    if job.kind is None and await ask_connections(backend, vm, source) is None:
+    if job.kind is None and not await is_stuck(backend, vm, source):
         raise Refused(
             (
                 f"virsh on {source} does not show the migration of {vm.id}, so it could not be "
@@ -123,7 +123,7 @@ async def end_copy(run: Run, vm: VM, source: str) -> None:
                 return
         elif (was_accepted or was_seen) and job.kind is not None:
             return  # Pacemaker has yet to notice the end.
-        elif was_accepted and await ask_connections(run.backend, vm, source) is None:
+        elif was_accepted and not await is_stuck(run.backend, vm, source):
             return  # Likewise, though the domain is gone, or libvirt is silent.
         else:
             text, now = _explain_wait(vm, source, job), time.monotonic()

@@ -7,6 +7,7 @@ import time
 from collections.abc import Collection
 from contextlib import suppress
 
+from backends.analysis.moves.exclusions import list_departing
 from backends.analysis.op_history import calls, operation_key
 from backends.analysis.preconditions import unprotected
 from backends.backend import Backend
@@ -18,18 +19,21 @@ from backends.model.commands.power_commands import confirm_fencing
 from backends.model.errors import CommandFailed, NotPermitted, Refused, WorkflowFailed
 from backends.model.plan import Command
 from backends.model.replace import replace
-from backends.model.text import all_of
+from backends.model.text import all_of, some_of
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
 from backends.operations.sending.waiter import SHOWN_WITHIN_S
-from backends.operations.states import list_due_stops, require_vm
+from backends.operations.states import list_due_stops, require_vm, wait_until_settled
 from backends.operations.supervising.rescue.absence import (
     can_be_probed,
     has_died,
     is_absent_everywhere,
     nodes_in_doubt,
 )
-from backends.operations.supervising.rescue.connections import close_dead_connections
+from backends.operations.supervising.rescue.connections import (
+    close_dead_connections,
+    wait_for_closing,
+)
 from backends.operations.supervising.rescue.jobs import (
     MIGRATION_OUT,
     REPORT_EVERY_S,
@@ -79,6 +83,7 @@ async def locate_guest(
     fencing events before the rescue began. Raises `WorkflowFailed` and `MaintenanceEnded`.
     """
     vm, backend, run = intent.vm, run.backend, run.about(intent.vm)
+    await wait_for_closing(backend, vm)
     await _finish_leftover_job(run, intent, aborts_job=aborts_job)
     began = time.monotonic()
     in_doubt_since: float | None = None
@@ -292,6 +297,21 @@ def skip_due_stops(cluster: Cluster) -> list[Command]:
 
 
 async def finish_arrivals(run: Run) -> None:
+    """Let the migrations end that a rescue would disturb: those that have arrived, and those by
+    which other VMs leave a target that can no longer keep them."""
+    await skip_waiting_stops(run)
+    await wait_for_departures(run)
+
+
+async def wait_for_departures(run: Run) -> None:
+    """Wait until the VMs of a target that can no longer keep them have left. A probe meanwhile
+    could change where Pacemaker sends them, which would restart one that is migrating."""
+    if departing := list_departing(run.cluster):
+        run.say(Stage.FOLLOWING, f"waiting until Pacemaker is done with {some_of(departing)}")
+        await wait_until_settled(run.backend, departing)
+
+
+async def skip_waiting_stops(run: Run) -> None:
     """Finish the migrations whose stop on the source waits for a VM that is blocked or in
     maintenance mode, by reprobing the migrated VMs there."""
 

@@ -31,7 +31,7 @@ from backends.operations.supervising.rescue.constraints import (
     list_site_constraints,
     suspend_preference,
 )
-from backends.operations.supervising.rescue.location import FENCED_WITHIN_S
+from backends.operations.supervising.rescue.location import FENCED_WITHIN_S, wait_for_departures
 from backends.operations.supervising.rescue.mode import RescueMode
 from backends.operations.supervising.rescue.plan import (
     list_causes,
@@ -83,6 +83,7 @@ async def recover(
     async def hand_back() -> None:
         """Make sure that the VM stays where its guest runs, and clear its failure."""
         nonlocal is_anchored
+        await wait_for_departures(run)
         now = require_vm(backend.cluster, vm.id)
         if not died and _goes_on_with_tied(run, now, failed):
             await recover_vm(shown=())

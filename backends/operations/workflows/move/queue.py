@@ -26,6 +26,7 @@ from backends.model.errors import (
     join_errors,
 )
 from backends.model.migration import THROTTLE_TEXT, Estimate
+from backends.model.record import Record
 from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.outcome import AbortCause
@@ -271,6 +272,7 @@ class MoveQueue(QueueControl):
     async def _run_wave(self, run: Run, wave: Sequence[QueueItem]) -> None:
         """Move the first of these VMs, and those of the others that can move at the same time."""
         try:
+            await self._revert_tuning(run, wave)
             planned = await self._prepare_wave(run, wave)
             if planned is not None:
                 await self._move(run, planned)
@@ -283,6 +285,18 @@ class MoveQueue(QueueControl):
             for item in running:
                 self._fail_move(item.vm, error)
             self._unmark_sent()
+
+    async def _revert_tuning(self, run: Run, wave: Sequence[QueueItem]) -> None:
+        """Revert what is left of the first attempt of a move that is repeated with auto-converge.
+        A VM that is still tuned gets no further options."""
+        vms = filter(None, (run.cluster.vm(item.vm) for item in wave if item.vm in self._throttled))
+        tuned = {vm.id for vm in vms if vm.settings.migrate_options is None}
+
+        def list_records(_: Cluster) -> list[Record]:
+            return [each for each in run.records if each.resource in tuned]
+
+        if tuned:
+            await run.change(lambda _: (), Stage.CLEARING, taken_back=list_records)
 
     async def _prepare_wave(self, run: Run, items: Sequence[QueueItem]) -> Wave | None:
         """Wait until no migration runs, and plan the moves of the next CIB write. Return `None` if

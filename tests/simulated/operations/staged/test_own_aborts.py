@@ -25,8 +25,9 @@ STAYS = "Aborted. web1 is still running on alpha."
 NO_DISK = """qemu-kvm: -blockdev {"driver":"file"}: Could not open '/mnt/hung.img': I/O error"""
 
 
-async def plan_endless_move(backend, journal, vms="web1", *, protect=True):
-    proposal = await planned_move(backend, vms, "bravo", journal, MigrationPolicy(protect=protect))
+async def plan_endless_move(backend, journal, vms="web1", *, protect=True, tune=True):
+    policy = MigrationPolicy(protect=protect, tune=tune)
+    proposal = await planned_move(backend, vms, "bravo", journal, policy)
     backend.world.guest("web1").dirty_rate_bytes_per_s = 64e12
     return proposal
 
@@ -67,7 +68,8 @@ async def test_an_abort_does_not_hide_why_qemu_could_not_start(journal):
             while is_copying(progress) and lines:
                 state.logs.write(state.now, "bravo", domain, lines.pop(0), source=Source.QEMU)
 
-        error = await failure_of(confirm(await plan_endless_move(backend, journal), report))
+        proposal = await plan_endless_move(backend, journal, tune=False)
+        error = await failure_of(confirm(proposal, report))
         assert error.ending == STAYS
         assert any("/mnt/hung.img" in text for text in list_blame(error, reports))
 

@@ -11,13 +11,21 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.domains import remove_resource
 from backends.clusters.simulated.state import MiB, Stage
 from backends.model.errors import WorkflowFailed
+from backends.operations.checklist.tracking import advance, open_checklist
 from backends.operations.planning.proposal import Context
 from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from backends.operations.workflows.reboot.prediction import plan_rolling_reboot
-from support.operations.acts import backlog_of, confirm, planned_move, rolling_reboot
+from support.operations.acts import backlog_of, confirm, next_start, planned_move, rolling_reboot
 from support.operations.scene import boots, left_behind, rebooted, running_on
 from support.waiting import until
-from support.workflow_helpers import carry_out, unfinished, written, written_as_planned
+from support.workflow_helpers import (
+    carry_out,
+    cut_short,
+    is_copying,
+    unfinished,
+    written,
+    written_as_planned,
+)
 
 LINK = 11.4 * MiB
 SIZE = 96 * MiB
@@ -200,3 +208,31 @@ async def test_a_rolling_reboot_keeps_the_pace_there_and_back(backend, journal):
     vms, seen = write(backend, *[6.5] * 6), Witness(backend)
     await rolling_reboot(backend, await plan_rolling_reboot(backend, ["alpha"]), journal, seen)
     assert (running_on(backend, "alpha"), seen.most) == ({*vms}, 1)
+
+
+async def test_a_resumed_evacuation_gives_one_starved_copy_the_link(backend, context, journal):
+    proposal = await plan(context)
+    write(backend, *[6.5] * 6)  # The guests wake up after they were sampled.
+    await cut_short(is_copying, confirm, proposal)
+    await until(lambda: sum(bool(m.sent_bytes) for m in backend.cluster.migrations) > 1, "copies")
+    began, before = time.monotonic(), running_on(backend, "alpha")
+    resumed = asyncio.create_task(next_start(backend, journal))
+    await until(lambda: running_on(backend, "alpha") < before, "the first arrival")
+    took_s = time.monotonic() - began
+    await resumed
+    assert took_s < 75, took_s
+
+
+async def test_a_write_of_several_moves_names_them_all(backend, context):
+    vms, steps = write(backend, *[0] * 6), []
+    proposal = await plan(context)
+    checklist = open_checklist(proposal, backend.cluster)
+
+    def report(progress):
+        nonlocal checklist
+        checklist = advance(checklist, progress, backend.cluster)
+        steps.append(checklist.step)
+
+    await confirm(proposal, report)
+    moving = [step for step in steps if step.startswith("moving ")]
+    assert moving and all(vm in step for step in moving for vm in vms)
