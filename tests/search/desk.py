@@ -65,12 +65,17 @@ class Desk:
             return finish()
 
     def run_slowly(
-        self, vm: str, command: Command, before: Observation, meanwhile: Callable[[], None]
+        self,
+        vm: str,
+        command: Command,
+        before: Observation,
+        meanwhile: Callable[[], None],
+        mib_per_s: int = SLOW_MIB_PER_S,
     ) -> Call:
         """Call `meanwhile` during the copy of a VM, if that begins."""
         lab = self.lab
         with (
-            self._slowed(vm, mib_per_s=SLOW_MIB_PER_S) as speed,
+            self._slowed(vm, mib_per_s=mib_per_s) as speed,
             self._start(command) as (process, finish),
         ):
             lab.wait(

@@ -45,14 +45,24 @@ class Observation:
         return sorted(vm for vm, nodes in self.processes.items() if node in nodes)
 
 
-def observe(lab: Lab) -> Observation:
+def list_processes(lab: Lab) -> Places:
+    """Return the nodes on which each VM has a QEMU process."""
     powered = power.list_powered(lab)
     listed = {node: lab.run(node, "pgrep", "-af", "guest=", check=False) for node in powered}
-    processes = {
+    return {
         vm.name: nodes
         for vm in lab.vms
         if (nodes := tuple(n for n in powered if f"guest={vm.domain_name}," in listed[n]))
     }
+
+
+def list_orders(simulated: str) -> list[str]:
+    """Return the resources that crm_simulate would stop or start."""
+    return re.findall(r"\* (?:Stop|Start|Restart|Recover|Move) +(\S+)", simulated)
+
+
+def observe(lab: Lab) -> Observation:
+    powered, processes = power.list_powered(lab), list_processes(lab)
     guests = lab.consoles.wait_all({vm: lab.consoles.last(vm) for vm in processes})
     status = lab.crm_mon()
     return Observation(

@@ -8,7 +8,7 @@ from random import Random
 from lab import site
 from search.advice import Advice
 from search.calls import CONSENT, Command
-from search.colleague import HAND, is_unwise, list_episodes
+from search.colleague import HAND, LOSE, is_unwise, list_episodes
 from search.forecasts import list_copies, list_endangered
 from search.oracle import Observation
 from search.spelling import draw_spelling
@@ -17,17 +17,19 @@ ADVISED = "advised"
 """Before a command: the operator runs it because vmferry has just suggested it."""
 COLLEAGUE = "colleague"
 """Before a command: a second operator runs it, who has a journal of their own."""
-CTRL_C, FAILING, KILLED, ABANDONED, RACED = MISHAPS = (
+CTRL_C, FAILING, KILLED, ABANDONED, RACED, SEVERED = MISHAPS = (
     "ctrl-c",
     "failing",
     "killed",
     "abandoned",
     "raced",
+    "severed",
 )
 """`MISHAP VM COMMAND`: in the middle of the copy of that VM, the operator presses Ctrl-C; or the
 copy fails; or vmferry is killed, and the operator goes on; or a colleague does, without the
 journal. `raced VM COMMAND & OTHER`: a colleague begins another command then. `ctrl-c - COMMAND`
-presses Ctrl-C as soon as the command has changed the CIB."""
+presses Ctrl-C as soon as the command has changed the CIB. `severed VM COMMAND`: the link of the
+copy's target goes dead. That node boots again when the command has ended."""
 FAILING_BACK = f"{FAILING}-back"
 """`failing-back VM rolling-reboot NODE`: the copy fails with which the VM returns."""
 SAMPLED = "sampled"
@@ -78,7 +80,7 @@ def draw_steps(
             *_list_ways_back(state),
             *_list_changes(random, nodes, others, state),
             *_list_moves(random, nodes, state),
-            *_list_mishaps(random, nodes, state, MISHAPS if mishaps else (CTRL_C,)),
+            *_list_mishaps(random, nodes, state, MISHAPS if mishaps else (CTRL_C, SEVERED)),
             *list_episodes(random, nodes, state),
         ]
         # What was refused is refused again as long as nothing changes.
@@ -224,8 +226,10 @@ def _list_mishaps(
     second = random.choice((f"move {other} {elsewhere}", f"abort {vm}", f"clear {vm}"))
     for weight, command in ((1, f"move {vm} {target}"), (0.6, f"evacuate {source}")):
         for mishap in mishaps:
+            if mishap == SEVERED and is_unwise(f"{HAND} {LOSE} {target}", state):
+                continue
             step = f"{mishap} {vm} {command}{f' & {second}' if mishap == RACED else ''}"
-            yield weight * (3 if mishap == CTRL_C else 1), step
+            yield weight * (3 if mishap in (CTRL_C, SEVERED) else 1), step
 
 
 def _list_running(state: Observation) -> list[str]:

@@ -19,13 +19,13 @@ from xml.etree.ElementTree import tostring
 
 from lab import Lab
 from lab.cib import VM
-from lab.pace import UNLIMITED_MIB_PER_S, restart_as
+from lab.pace import ENDLESS_MIB_PER_S, UNLIMITED_MIB_PER_S, restart_as
 from lab.reset import REPLACE
 from lab.system import LabError
 from search.advice import Advice, collect_advice, find_bad_advice
 from search.bare import find_bare_way, is_needed
 from search.calls import CONSENT, FAILED, INTERRUPTED, REFUSED, Call, Command
-from search.colleague import DISCONNECT, HAND, LOSE, do_by_hand
+from search.colleague import BOOT, DISCONNECT, HAND, LOSE, do_by_hand
 from search.copies import set_speed
 from search.defaults import find_longest_silence_s, prepare_nodes
 from search.desk import OPERATOR, Desk
@@ -40,6 +40,7 @@ from search.limits import has_arrived_before_mount, list_announced_pins, may_los
 from search.logbook import Logbook
 from search.oracle import Observation, find_faults, observe, read_log, read_roles
 from search.reports import find_untrue_check, find_untrue_findings
+from search.severing import Severing, read_cib, sever
 from search.spelling import read_spelling
 from search.steps import (
     ABANDONED,
@@ -50,6 +51,7 @@ from search.steps import (
     MISHAPS,
     PAUSED,
     SAMPLED,
+    SEVERED,
     draw_steps,
 )
 from search.traits import (
@@ -207,6 +209,8 @@ class _Trial:
         self._reported: Observation | None = None
         self._samples: list[Sample] = []
         """Those that were taken during this step."""
+        self._severing: Severing | None = None
+        """The loss of a target during this step."""
         self._add_traits(script.traits)
         self.state = observe(lab)
         witness.read_header()
@@ -249,6 +253,7 @@ class _Trial:
         witness, before, printed = self._witness, self.state, lab.consoles.sizes()
         at_rest = self._sample_at_rest() if first == SAMPLED else None
         began, header, self._samples = time.time(), witness.read_header(), []
+        self._severing = None
         calls = self._call(step)
         self._wait_idle()
         self.state = observe(lab)
@@ -258,6 +263,7 @@ class _Trial:
             *(f"guest: two guests of {vm} ran" for vm in lab.consoles.ran_twice(printed)),
             *self._judge_result(step, calls, before),
             *self._late,
+            *(self._severing.list_faults() if self._severing else ()),
             *(f"state: {each}" for each in find_untrue_check(reports[0], self.state, lab.nodes)),
             *(f"state: {each}" for each in find_untrue_findings(reports[1], self.state)),
         ]
@@ -334,6 +340,9 @@ class _Trial:
             sample = lambda: self._samples.append(self._witness.sample())  # noqa: E731
             calls = [self._desk.run_slowly(vm, Command(text), self.state, sample)]
             self._watch_exit(calls[0])
+        elif first == SEVERED:
+            vm, _, text = rest.partition(" ")
+            calls = self._run_severed(vm, Command(text))
         elif first not in (*MISHAPS, FAILING_BACK):
             calls = [self._run(Command(rest if first == ADVISED else step))]
         else:
@@ -349,6 +358,21 @@ class _Trial:
         if calls[0].command.verb == "abort":
             set_speed(self._lab, calls[0].command.names[0], UNLIMITED_MIB_PER_S)
         return calls
+
+    def _run_severed(self, vm: str, command: Command) -> list[Call]:
+        """Run a command whose copy of this VM loses its target, and boot that node afterwards."""
+        lab, cib = self._lab, read_cib(self._lab)
+
+        def cut() -> None:
+            self._logbook.is_planned = False
+            self._severing = sever(lab, vm, self.state, cib)
+
+        call = self._desk.run_slowly(vm, command, self.state, cut, ENDLESS_MIB_PER_S)
+        if self._severing is None:
+            return [call]
+        self._wait_idle()
+        do_by_hand(lab, f"{HAND} {BOOT} {self._severing.node}", self.state, self._is_idle)
+        return [replace(call, failed_copy=vm), *self._recover(SEVERED, vm, call)]
 
     def _evacuate_with_pause(self, command: Command) -> Call:
         """The board has no exit code. It has succeeded if it has put the node into standby."""
@@ -410,6 +434,7 @@ class _Trial:
     ) -> Iterator[str]:
         main, after = calls[0], self.state
         consent = {vm for call in calls for vm in call.consent}
+        consent.update(self._severing.victims if self._severing else ())
         if main.command.verb == "abort" and main.code == REFUSED:
             consent = set(before.boot_ids)  # The move by hand goes on, with all its effects.
         if step.startswith(f"{FAILING} "):  # No warning is about the way back.
