@@ -135,19 +135,12 @@ def list_rescue_commands(
         *list_late_clearing(intent, cluster),
     )
     return (
-        make_guard(vm, mode, block),
+        resource_commands.hold(vm.id, vm.id),
         *block,
         *with_holds(cluster, vm.id, inner, (*find_holds(cluster, vm.id), *holds)),
         *list_group_clearing(intent, cluster),
         resource_commands.release(vm.id, intent.maintenance),
     )
-
-
-def make_guard(vm: VM, mode: RescueMode, block: Sequence[Command] = ()) -> Command:
-    """Return the hold of the rescued VM. It gets an end date only if Pacemaker would then leave the
-    guest alone: not while the migration may still arrive unseen, nor without `on-fail=block`."""
-    is_safe = mode != RescueMode.GUARD and (vm.blocks_on_failure or bool(block))
-    return resource_commands.hold(vm.id, vm.id, expires=is_safe)
 
 
 async def plan_block(backend: Backend, vm: VM, mode: RescueMode) -> tuple[Command, ...]:

@@ -19,6 +19,7 @@ from backends.analysis.preconditions import unprotected
 from backends.backend import Backend
 from backends.journal.intents import MoveIntent, RescueIntent
 from backends.model.cluster import VM, Cluster, Constraint, Fencing
+from backends.model.commands import resource_commands
 from backends.model.errors import (
     ClusterStopped,
     CommandFailed,
@@ -70,7 +71,7 @@ from backends.operations.supervising.rescue.location import (
     require_maintenance,
 )
 from backends.operations.supervising.rescue.mode import RescueMode
-from backends.operations.supervising.rescue.plan import make_guard, plan_block
+from backends.operations.supervising.rescue.plan import plan_block
 
 LOOK_AGAIN_S = 1.0
 SILENT_FOR_S = 60.0
@@ -157,7 +158,7 @@ async def _hold_vm_and_bystanders(
         record_holds(run.entry, arrived)
         vm, mode = require_vm(run.cluster, name), RescueMode(intent.kind)
         block = await plan_block(run.backend, vm, mode)
-        holds = (make_guard(vm, mode, block), *(hold.begin(name) for hold in arrived))
+        holds = (resource_commands.hold(name, name), *(hold.begin(name) for hold in arrived))
         await run.during_copy(lambda _: holds, Stage.GUARDING)
         if block:
             await run.during_copy(lambda _: block, Stage.GUARDING)

@@ -107,7 +107,7 @@ async def rescue(
         if mode is not RescueMode.GUARD:
             raise
         # A guard cannot wait for the scheduler. Each later step asks it again.
-        plan = RescuePlan((resource_commands.hold(vm_id, vm_id, expires=False),))
+        plan = RescuePlan((resource_commands.hold(vm_id, vm_id),))
     _require_acceptable_plan(run.cluster, intent, plan, confirmed, shown)
     await run.require_permission(plan.commands)
 
