@@ -66,7 +66,7 @@ class ChangeStep(Struct, frozen=True):
     """The node that `until` is about, if it is not that of the change."""
     bystander: str | None = None
     """The resource that `until` is about, if it is not that of the change; empty for the whole
-    cluster."""
+    cluster, which only the journals of 0.8.0 and earlier have."""
 
 
 class Hold(Struct, frozen=True):

@@ -37,8 +37,6 @@ class Bystanders(Struct, frozen=True):
     holds: tuple[Hold, ...]
     actions: tuple[Action, ...]
     """What Pacemaker does in spite of the holds."""
-    disturbed: bool
-    """Whether some of these actions are only due to a state in between."""
 
 
 async def find_bystanders(
@@ -46,15 +44,14 @@ async def find_bystanders(
     resource: str,
     commands_with: Callable[[Sequence[Hold]], Sequence[Command]],
     *,
-    most: int | None = None,
     holds_migrations: bool = False,
 ) -> Bystanders:
     """Find the other resources that need temporary maintenance mode, because Pacemaker would stop
     or move them while `resource` is reprobed.
 
-    `commands_with` wraps the probe commands in maintenance mode for the given resources. `most`
-    limits their number. `holds_migrations`: include VMs that would begin to migrate, so that they
-    can be checked first. Raises what `Backend.simulate` raises.
+    `commands_with` wraps the probe commands in maintenance mode for the given resources.
+    `holds_migrations`: include VMs that would begin to migrate, so that they can be checked first.
+    Raises what `Backend.simulate` raises.
     """
     cluster = backend.cluster
     holds: tuple[Hold, ...] = ()
@@ -73,11 +70,11 @@ async def find_bystanders(
         names.discard(resource)
         needed = filter(None, (plan_hold(cluster, name) for name in sorted(names)))
         more = tuple(dict.fromkeys((*holds, *needed)))
-        if more == holds or (most is not None and len(more) > most):
+        if more == holds:
             break
         holds = more
         actions = await predict()
-    return Bystanders(holds, actions, bool(_find_disturbed(cluster, actions, lasting)))
+    return Bystanders(holds, actions)
 
 
 async def _find_departing(backend: Backend) -> set[str]:

@@ -43,6 +43,24 @@ async def test_refresh_holds_the_bystander_as_planned(
     assert any(held)
 
 
+async def test_refresh_holds_all_bystanders_in_one_write_with_an_end_date(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    backend.world.guest("web2").after = ("web1",)
+    backend.world.state.configured()
+    change = plan_change(backend.cluster, ChangeKind.REFRESH, "web1")
+    proposal = await propose_change(Context(backend, journal), change)
+    seen = set()
+
+    def note_dated_holds(_) -> None:
+        holds = (each for each in backend.cluster.records if each.maintenance)
+        seen.add(frozenset(each.resource for each in holds if each.maintenance.until) - {"web1"})
+
+    await confirm(proposal, note_dated_holds)
+    assert written_as_planned(backend) == [*map(str, proposal.work.commands)]
+    assert seen == {frozenset(), frozenset({"cache", "web2"})}
+
+
 async def test_refresh_holds_a_dependent_that_is_newer_than_its_plan(
     backend: SimulatedBackend, journal: Journal
 ) -> None:

@@ -12,7 +12,7 @@ from backends.analysis.stops import stopped_guests
 from backends.journal.intents import EvacuationIntent
 from backends.model.change import ChangeKind
 from backends.model.cluster import UnmanagedDomain
-from backends.model.commands import cib_commands, history_commands, node_commands, resource_commands
+from backends.model.commands import history_commands, node_commands, resource_commands
 from backends.model.effects import probed_by
 from backends.model.errors import Refused
 from backends.model.findings import Facts, Probe, ProbeResult
@@ -25,7 +25,6 @@ from backends.operations.supervising.rescue.mode import RescueMode
 from backends.operations.supervising.rescue.plan import plan_rescue
 from backends.operations.workflows.change.commands import plan_change
 from backends.operations.workflows.change.prediction import (
-    MOST_HOLDS,
     PredictedChange,
     predict_change,
 )
@@ -119,15 +118,15 @@ async def test_what_runs_with_a_probed_vm_is_held_meanwhile(tools: Tools) -> Non
     assert {step.bystander for step in predicted.change.steps} == {None, "web", "cache"}
 
 
-async def test_many_bystanders_are_held_by_one_command(tools: Tools) -> None:
-    names = [f"vm{number}" for number in range(MOST_HOLDS + 1)]
+async def test_many_bystanders_are_held_by_one_write(tools: Tools) -> None:
+    names = [f"vm{number}" for number in range(12)]
     orders = "".join(after(name, "all") for name in names)
     data = at_rest(tools, clone("Dummy") + "".join(map(vm, names)), orders)
     predicted = await predict(tools, data, ChangeKind.REFRESH, "one")
-    first, *probes, last = predicted.change.commands
-    assert first == cib_commands.set_option("maintenance-mode", "true")
-    assert last == cib_commands.delete_option("maintenance-mode")
-    assert (len(probes), predicted.actions) == (len(NODES), ())
+    holds = [step for step in predicted.change.steps if step.bystander is not None]
+    assert {step.bystander for step in holds} >= {*names}
+    assert len({step.command.edit.write for step in holds}) == 2
+    assert predicted.actions == ()
 
 
 @pytest.mark.parametrize("mode", [RescueMode.ABORT, RescueMode.GUARD])

@@ -13,7 +13,7 @@ from backends.operations.workflows.change.pins import (
     remove_pins,
 )
 from backends.operations.workflows.change.proofs import is_reached
-from backends.operations.workflows.change.run import run_steps
+from backends.operations.workflows.change.run import list_joined, run_steps
 
 
 async def finish_change(run: Run, intent: ChangeIntent) -> None:
@@ -81,10 +81,11 @@ def _has_sent_temporary_setting(run: Run, intent: ChangeIntent) -> bool:
 
 
 def _list_sent_steps(run: Run, intent: ChangeIntent) -> list[int]:
-    """Return the numbers of the steps that the interrupted run has sent. If the last is a CIB edit,
-    it is left out, so that it is sent again."""
+    """Return the numbers of the steps that the interrupted run has sent. If the last write was one
+    of CIB edits, its steps are left out, so that it is sent again."""
     sent = run.entry.sent
     numbers = [number for number, step in enumerate(intent.steps) if step.command.meaning in sent]
-    if numbers and intent.steps[numbers[-1]].command.edit:
-        numbers.pop()  # It may not have arrived, and a repeated edit changes nothing.
-    return numbers
+    if not numbers or intent.steps[numbers[-1]].command.edit is None:
+        return numbers
+    # It may not have arrived, and a repeated edit changes nothing.
+    return [number for number in numbers if numbers[-1] not in list_joined(intent.steps, number)]

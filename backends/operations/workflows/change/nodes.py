@@ -7,13 +7,6 @@ from backends.model.cluster import Node, NodeKind
 from backends.model.commands import cib_commands, node_commands, power_commands
 from backends.operations.workflows.change.request import Request
 
-BEGIN_CLUSTER_MAINTENANCE = ChangeStep(
-    cib_commands.set_option("maintenance-mode", "true"), ExpectedState.IN_MAINTENANCE
-)
-END_CLUSTER_MAINTENANCE = ChangeStep(
-    cib_commands.delete_option("maintenance-mode"), ExpectedState.OUT_OF_MAINTENANCE
-)
-
 
 def switch_node_maintenance(request: Request) -> Change | str:
     """Plan to begin or end the maintenance mode of a node, or return why not."""
@@ -28,7 +21,9 @@ def switch_node_maintenance(request: Request) -> Change | str:
 
 def switch_cluster_maintenance(request: Request) -> Change | str:
     """Plan to begin or end the maintenance mode of the cluster, or return why not."""
-    begin, end = BEGIN_CLUSTER_MAINTENANCE, END_CLUSTER_MAINTENANCE
+    option = "maintenance-mode"
+    begin = ChangeStep(cib_commands.set_option(option, "true"), ExpectedState.IN_MAINTENANCE)
+    end = ChangeStep(cib_commands.delete_option(option), ExpectedState.OUT_OF_MAINTENANCE)
     steps = (begin, end) if request.kind is ChangeKind.CLUSTER_MAINTENANCE else (end, begin)
     return _plan_switch(request, "", *steps, is_on=bool(request.cluster.maintenance))
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from msgspec import Struct
 
@@ -12,22 +12,16 @@ from backends.analysis.stops import INTERRUPTING, stopped_guests, why_fenced
 from backends.backend import Backend
 from backends.model.change import Change, ChangeKind, ChangeStep, ExpectedState, Hold
 from backends.model.cluster import VM, Cluster, VMState
-from backends.model.plan import Action, ActionKind
+from backends.model.commands.edit_marks import together
+from backends.model.plan import Action, ActionKind, Command
 from backends.model.replace import replace
 from backends.model.text import span_text
 from backends.operations.checks.bystanders import find_bystanders
 from backends.operations.checks.side_effects import predict_side_effects
 from backends.operations.workflows.change.kinds import SPECS
-from backends.operations.workflows.change.nodes import (
-    BEGIN_CLUSTER_MAINTENANCE,
-    END_CLUSTER_MAINTENANCE,
-)
 from backends.operations.workflows.change.pins import plan_pins
 from backends.operations.workflows.change.proofs import with_members
 from backends.operations.workflows.change.vms import TRYING_TO_RUN
-
-MOST_HOLDS = 8
-"""With more bystanders, the whole cluster is in maintenance during a probe."""
 
 
 class PredictedChange(Struct, frozen=True):
@@ -71,51 +65,41 @@ async def _protect_bystanders(
     backend: Backend, change: Change
 ) -> tuple[Change, tuple[Action, ...]]:
     """Return the change and its predicted actions. A cleanup or refresh gets temporary maintenance
-    mode for the other resources that its probes would disturb, or else for the whole cluster."""
-    if any(step.until == ExpectedState.PROBED for step in change.steps):
-        bystanders = await find_bystanders(
-            backend, change.vm, lambda holds: _with_holds(change, holds).commands, most=MOST_HOLDS
-        )
-        if not bystanders.disturbed:
-            return _with_holds(change, bystanders.holds), bystanders.actions
-        change = _in_cluster_maintenance(change)
-    return change, await predict_side_effects(backend, change.commands)
+    mode for the other resources that its probes would disturb."""
+    if not _has_probes(change):
+        return change, await predict_side_effects(backend, change.commands)
+    bystanders = await find_bystanders(
+        backend, change.vm, lambda holds: _with_holds(change, holds).commands
+    )
+    return _with_holds(change, bystanders.holds), bystanders.actions
 
 
 async def hold_new_bystanders(backend: Backend, change: Change) -> Change:
     """Add temporary maintenance mode to a planned cleanup or refresh for any further resource that
     its probes would now disturb, as after a new order constraint. Raises what `Backend.simulate`
     raises."""
-    if not any(step.until == ExpectedState.PROBED for step in change.steps):
-        return change
-    bystanders = await find_bystanders(
-        backend, change.vm, lambda holds: _with_holds(change, holds).commands, most=MOST_HOLDS
-    )
-    planned = {step.bystander for step in change.steps}
-    return _with_holds(change, [hold for hold in bystanders.holds if hold.resource not in planned])
+    if _has_probes(change):
+        change, _ = await _protect_bystanders(backend, change)
+    return change
+
+
+def _has_probes(change: Change) -> bool:
+    return any(step.until == ExpectedState.PROBED for step in change.steps)
 
 
 def _with_holds(change: Change, holds: Sequence[Hold]) -> Change:
-    """Return the change with steps that put these other resources into maintenance mode first, and
-    take them out last."""
-    begin = (
-        ChangeStep(h.begin(change.vm), ExpectedState.IN_MAINTENANCE, bystander=h.resource)
-        for h in holds
-    )
-    end = (
-        ChangeStep(hold.end, ExpectedState.OUT_OF_MAINTENANCE, bystander=hold.resource)
-        for hold in holds
-    )
+    """Return the change with one write that puts these other resources into maintenance mode first,
+    and one that takes them out last. Those that it holds already are left out."""
+    planned = {step.bystander for step in change.steps}
+    holds = [hold for hold in holds if hold.resource not in planned]
+
+    def make_steps(edits: Iterable[Command], until: ExpectedState) -> list[ChangeStep]:
+        pairs = zip(holds, together(f"bystanders {until}", edits), strict=True)
+        return [ChangeStep(edit, until, bystander=hold.resource) for hold, edit in pairs]
+
+    begin = make_steps((hold.begin(change.vm) for hold in holds), ExpectedState.IN_MAINTENANCE)
+    end = make_steps((hold.end for hold in holds), ExpectedState.OUT_OF_MAINTENANCE)
     return replace(change, steps=(*begin, *change.steps, *end))
-
-
-def _in_cluster_maintenance(change: Change) -> Change:
-    """Return the change with only its probes, enclosed in the cluster's `maintenance-mode` instead
-    of that of single resources."""
-    begin = replace(BEGIN_CLUSTER_MAINTENANCE, bystander="")
-    end = replace(END_CLUSTER_MAINTENANCE, bystander="")
-    probes = (step for step in change.steps if step.until == ExpectedState.PROBED)
-    return replace(change, steps=(begin, *probes, end))
 
 
 def why_no_effect(cluster: Cluster, change: Change, actions: Sequence[Action]) -> str | None:

@@ -126,7 +126,7 @@ async def run_steps(
     """
     before = run.cluster
     affected = {each.vm for each in changes if each.vm}
-    proven = changes
+    proven, sent = changes, {*sent}
     async with removing_pins_on_failure(run):
         for number in range(len(changes[0].steps)):
             if number in done:
@@ -137,6 +137,7 @@ async def run_steps(
                 else:
                     actions = await _send_later_step(run, intent, proven, number)
                 affected.update(action.resource for action in actions)
+                sent.update(list_joined(changes[0].steps, number))
             # A VM that fails drops out, so that it does not keep the others down.
             proven = await _prove(run, intent, proven, number, before)
             if not proven:
@@ -188,10 +189,17 @@ def join_steps(changes: Sequence[Change | ChangeIntent], number: int) -> tuple[C
 def _list_commands(
     intent: AnyChangeIntent, changes: Sequence[ChangeIntent], number: int
 ) -> tuple[Command, ...]:
-    """Return the commands of this step, as the plan has shown them."""
+    """Return the commands of this step's write, as the plan has shown them."""
     if isinstance(intent, BatchIntent):
         return join_steps(changes, number)
-    return (intent.steps[number].command,)
+    return tuple(intent.steps[each].command for each in list_joined(intent.steps, number))
+
+
+def list_joined(steps: Sequence[ChangeStep], first: int) -> list[int]:
+    """Return the numbers of this step, and of the later ones that share its write."""
+    writes = [step.command.edit and step.command.edit.write for step in steps]
+    later = range(first + 1, len(steps)) if writes[first] else ()
+    return [first, *(number for number in later if writes[number] == writes[first])]
 
 
 async def _send_first_step(

@@ -138,7 +138,7 @@ async def test_moves_share_no_write_if_they_have_a_side_effect_together(backend)
     assert not await can_run_together(backend, plans)
 
 
-async def test_cluster_is_held_for_a_probe_if_a_bystander_cannot_be(backend):
+async def test_a_probe_names_the_stop_of_a_bystander_that_cannot_be_held(backend):
     backend.world.guest("web2").after = ("web1",)
     backend.show(
         partial(with_vm, name="web2", settings=VMSettings(maintenance_in_the_way=("rule",)))
@@ -146,8 +146,8 @@ async def test_cluster_is_held_for_a_probe_if_a_bystander_cannot_be(backend):
     predicted = await predict_change(
         backend, plan_change(backend.cluster, ChangeKind.REFRESH, "web1")
     )
-    assert "maintenance-mode" in predicted.change.commands[0].argv
-    assert not predicted.stopped
+    assert "maintenance-mode" not in str(predicted.change.commands)
+    assert predicted.stopped == ("web2",)
 
 
 async def test_interrupted_power_off_does_not_cut_the_power_later(backend, journal):
