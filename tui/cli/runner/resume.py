@@ -162,6 +162,6 @@ async def see_through(
             wind_down.must_leave.set()
         with suppress(asyncio.CancelledError):
             await asyncio.wait([ending])
-    if not operation.cancelled() and (error := operation.exception()):
+    if operation.done() and not operation.cancelled() and (error := operation.exception()):
         raise error  # It has failed just before it was cancelled.
     raise Interrupted(ending.result())
