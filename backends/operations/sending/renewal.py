@@ -15,6 +15,7 @@ from backends.model.commands import resource_commands
 from backends.model.errors import VmferryError
 from backends.model.record import ON_FAIL, RENEWED_WITHIN_S, Record, format_date
 from backends.model.replace import replace
+from backends.operations.checks.bystanders import is_active
 from backends.operations.checks.on_fail_block import needs_block
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
@@ -30,7 +31,8 @@ _AGAIN_AFTER_S = 1.0
 
 async def tend_dates(run: Run) -> None:
     """Until it is cancelled, postpone the run's end date whenever that comes near, and remove it
-    from the hold of a guest that Pacemaker does not find. Its end could start a second instance."""
+    from the hold of a guest that Pacemaker cannot see. Its end could start a second instance, or
+    get the guest's node fenced."""
     run = replace(run, report=lambda _: None)
     found_at = time.monotonic()
     async with aclosing(ticking(run.backend)) as states:
@@ -80,13 +82,16 @@ def _has_dated_hold(record: Record) -> bool:
 
 
 def _list_lost(cluster: Cluster, records: Sequence[Record]) -> list[Record]:
-    """Return the dated holds of VMs that run nowhere as far as Pacemaker knows. While a node is
-    unclean, it would fence that before it starts anything."""
-    held = ((each, cluster.vm(each.resource)) for each in records if _has_dated_hold(each))
-    lost = [each for each, vm in held if vm is not None and not vm.nodes and not vm.is_disabled]
-    if lost and (is_busy(cluster) or any(node.unclean for node in cluster.nodes)):
-        return []
-    return lost
+    """Return the dated holds of VMs that Pacemaker finds nowhere, or on a node that has left. While
+    a node is unclean, it would fence that before it starts anything."""
+    lost = []
+    for record in filter(_has_dated_hold, records):
+        vm = cluster.vm(record.resource)
+        if vm is None or vm.is_disabled or is_active(cluster, vm.id):
+            continue
+        if vm.nodes or not is_busy(cluster):  # Otherwise its probes may be waiting.
+            lost.append(record)
+    return [] if lost and any(node.unclean for node in cluster.nodes) else lost
 
 
 def _is_due(cluster: Cluster, records: Sequence[Record], now: float) -> bool:

@@ -242,4 +242,4 @@ def test_no_hold_keeps_a_guest_down_when_a_node_dies(operator, aftermath, lab, v
     lab.start(victim)
     lab.wait_online()
     aftermath.check_harm(at_risk, Cause.POWER)
-    assert lab.cib().find(".//op[@on-fail]") is None
+    assert lab.cib().find(".//op[@on-fail]") is lab.cib().find(".//*[@name='on-fail']") is None

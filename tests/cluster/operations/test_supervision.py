@@ -179,7 +179,7 @@ def test_vmferry_is_killed_before_the_timeout(vmferry, aftermath, words):
 
 
 def is_protected(lab):
-    return lab.cib().find(f".//primitive[@id='{VM}']//op[@on-fail='block']") is not None
+    return lab.cib().find(f".//primitive[@id='{VM}']//op//nvpair[@name='on-fail']") is not None
 
 
 @pytest.mark.variant
