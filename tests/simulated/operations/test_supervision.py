@@ -175,7 +175,7 @@ async def test_a_busy_guest_is_slowed_down_within_the_limit_of_the_site(scene):
 @pytest.mark.parametrize("protect", [True, False])
 async def test_hopeless_migration_is_aborted_and_suggested_pause_works(scene, protect):
     await scene.given(migrate_to_timeout_s=60)
-    await scene.plan(protect=protect)
+    await scene.plan(protect=protect, tune=False)
     idle = scene.guest.dirty_rate_bytes_per_s
     scene.get_busy(200)
     failure = await failure_of(scene.run())
