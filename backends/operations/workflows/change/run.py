@@ -15,7 +15,7 @@ from backends.analysis.op_history import calls
 from backends.journal.format import End
 from backends.journal.intents import AnyChangeIntent, BatchIntent, ChangeIntent, list_changes
 from backends.model.change import Change, ChangeKind, ChangeStep, ExpectedState
-from backends.model.cluster import Cluster, Failure
+from backends.model.cluster import LOST, Cluster, Failure
 from backends.model.commands.edit_marks import together
 from backends.model.effects import meta_changed_by
 from backends.model.errors import (
@@ -29,6 +29,7 @@ from backends.model.errors import (
 from backends.model.plan import Action, Command
 from backends.model.resources import Resource
 from backends.model.text import all_of
+from backends.operations.checks.bystanders import is_active
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
 from backends.operations.states import is_busy, is_calm, wait_until_settled
@@ -127,6 +128,7 @@ async def run_steps(
     before = run.cluster
     affected = {each.vm for each in changes if each.vm}
     proven, sent = changes, {*sent}
+    missed: set[str] = set()
     async with removing_pins_on_failure(run):
         for number in range(len(changes[0].steps)):
             if number in done:
@@ -142,11 +144,19 @@ async def run_steps(
             proven = await _prove(run, intent, proven, number, before)
             if not proven:
                 break
+            if _is_probe_missed(run.cluster, proven[0], step := proven[0].steps[number]):
+                missed.add(step.node)
         if len(proven) < len(changes):
             run.entry.close("not proven")
             if isinstance(intent, BatchIntent):
                 raise messages.explain_partial_batch(run.cluster, intent, changes, proven)
             raise messages.explain_idle(run.cluster, intent, number, stretch(IDLE_S))
+        if missed := missed - _list_fenced(run.cluster, before):
+            run.entry.close("not proven")
+            raise WorkflowFailed(
+                f"{changes[0].vm} was not probed on {all_of(sorted(missed))}, where Pacemaker has "
+                "been stopped"
+            )
         await _settle_and_close(run, intent, changes, affected, before)
 
 
@@ -301,14 +311,29 @@ async def _prove(
 
 
 def _is_proven(cluster: Cluster, change: ChangeIntent, number: int, before: Cluster) -> bool:
-    """Return whether the wait for this step is over: it has taken effect, the node to probe was
-    fenced, or a colleague has set the maintenance mode that it was to end."""
+    """Return whether the wait for this step is over: it has taken effect, the node to probe no
+    longer matters, or a colleague has set the maintenance mode that it was to end."""
     step = change.steps[number]
-    if step.until == ExpectedState.PROBED:
-        fenced = {each.node for each in list_past_fencings(cluster) - list_past_fencings(before)}
-        if step.node in fenced:
-            return True  # That node answers no probe, and runs nothing.
+    if step.until == ExpectedState.PROBED and step.node in _list_fenced(cluster, before):
+        return True  # That node answers no probe, and runs nothing.
+    if _is_probe_missed(cluster, change, step):
+        return True
     return _has_reached_outcome(cluster, change, step) or _is_taken_over(cluster, step)
+
+
+def _list_fenced(cluster: Cluster, before: Cluster) -> set[str]:
+    return {each.node for each in list_past_fencings(cluster) - list_past_fencings(before)}
+
+
+def _is_probe_missed(cluster: Cluster, change: ChangeIntent, step: ChangeStep) -> bool:
+    """Return whether this probe of a VM gets no answer, because Pacemaker has been stopped on its
+    node. If the guest runs on another, that is no reason to keep the VM in maintenance mode."""
+    node = cluster.node(step.node)
+    if step.until != ExpectedState.PROBED or node is None or cluster.vm(change.vm) is None:
+        return False
+    has_left = node.state in LOST and not node.unclean
+    is_unanswered = has_left and not _has_reached_outcome(cluster, change, step)
+    return is_unanswered and is_active(cluster, change.vm)
 
 
 def _has_reached_outcome(cluster: Cluster, intent: ChangeIntent, step: ChangeStep) -> bool:
