@@ -127,7 +127,7 @@ ALIKE = {
     "source-leaves": {"source-stops-services"},
     "dc-dies": {"third-dies"},
     "copy-stalls": {"copy-times-out"},
-    "killed": {"killed-for-good", "ctrl-c", "command-lost", "vmferry-clears-it"},
+    "killed": {"killed-for-good", "ctrl-c", "ctrl-c-twice", "command-lost", "vmferry-clears-it"},
     "copy-fails": {"other-copy-fails"},
     "guest-off": {"other-guest-off"},
     "hand-moves-other": {"hand-overtakes", "hand-brings-other", "vmferry-moves-other"},

@@ -56,6 +56,8 @@ class Step:
 class BoardProcess(Process):
     """Takes its steps, and quits when nothing is under way. Its code is the worst of theirs."""
 
+    quits_at_once = True
+
     def __init__(
         self,
         operator: Operator,

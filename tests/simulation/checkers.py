@@ -10,6 +10,7 @@ from backends.clusters.simulated.state import Guest, State
 from simulation.downtime import list_held_down
 from simulation.excuses import Limit, Reason
 from simulation.exit_codes import check_exit_code
+from simulation.failover import DOWN, Gap, excuse_gap
 from simulation.foresight import foresee, without_constraints
 from simulation.witness import BLIND_S, STOPPED, Witness, copying, find_owners, find_tied, get_id
 
@@ -103,7 +104,8 @@ def check_cleanup(trial: Trial, process: Process) -> Iterator[str]:
     own = trial.conduct[process].changed & trial.witness.settings()
     if process.code == 0 and (records := {each for each in own if "name=vmferry-run" in each}):
         yield f"{process} exited with 0, but has left {_join_ids(records)}"
-    yield from _check_jobs(trial, process)
+    if process not in trial.deserters:  # Like a kill, that is judged after the end date.
+        yield from _check_jobs(trial, process)
 
 
 def _check_jobs(trial: Trial, process: Process) -> Iterator[str]:
@@ -112,12 +114,13 @@ def _check_jobs(trial: Trial, process: Process) -> Iterator[str]:
     # A VM that it has only held may be in a migration of somebody else.
     own = trial.conduct[process].touched & {*trial.referee.ever_migrated, *process.words}
     for vm in sorted(own - in_care):
-        if (job := trial.state.all_guests[vm].orphaned_copy) is not None:
+        job = trial.state.all_guests[vm].orphaned_copy
+        # A colleague removes the expired settings of any VM, but takes over only the named one.
+        is_foreign = process.operator is trial.colleague and vm not in process.words
+        if job is not None and not (is_foreign and job.since < trial.conduct[process].began):
             what = f"{process} has left libvirt's migration job of {vm} running"
             reason = Reason.NO_LIBVIRT if trial.state.hosts[job.source].libvirt_down else None
-            if not trial.ledger.accept(
-                Limit.UNSUPERVISED if process in trial.interrupted else reason, what
-            ):
+            if not trial.ledger.accept(reason, what):
                 yield what
 
 
@@ -188,7 +191,8 @@ def check_leftovers(trial: Trial, left: set[str], check: Process) -> Iterator[st
         yield f"`check` does not tell of what is left: {_join_ids(left)}"
     for vm in sorted(concerned.intersection(list_held_down(state)) - trial.held_on_purpose):
         limit = Limit.HARMFUL_START if (vm, state.guests[vm].boots) in trial.spared else None
-        limit = Limit.ABANDONED_HOLD if trial.awaits_colleague else limit
+        if limit is None and trial.is_abandoned:
+            limit = excuse_gap(trial, Gap(vm, DOWN))
         what = f"what is left keeps {vm} down"
         if not (check.code == CRITICAL and vm in said and trial.ledger.accept(limit, what)):
             yield what

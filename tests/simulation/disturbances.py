@@ -233,6 +233,11 @@ def _back_up(trial: Trial) -> None:
     asyncio.get_running_loop().call_later(BACK_AFTER_S, set_job, None)
 
 
+def _interrupt_twice(trial: Trial) -> None:
+    trial.interrupt()
+    asyncio.get_running_loop().call_later(0.5, trial.interrupt)
+
+
 def _hesitate(trial: Trial) -> None:
     trial.is_hesitating = True
 
@@ -267,7 +272,8 @@ def _by_vmferry(line: str, touches: str) -> Disturbance:
 DISTURBANCES = {
     "killed": Disturbance(lambda trial: trial.kill(trial.operator), fits=_always),
     "killed-for-good": Disturbance(lambda trial: trial.kill(trial.colleague), fits=_always),
-    "ctrl-c": Disturbance(lambda trial: trial.interrupt(trial.colleague), touches=VMFERRY),
+    "ctrl-c": Disturbance(lambda trial: trial.interrupt(), touches=VMFERRY),
+    "ctrl-c-twice": Disturbance(_interrupt_twice, touches=VMFERRY),
     "operator-hesitates": Disturbance(_hesitate, fits=_at(Moment.PLANNED), shares_moment=True),
     "command-lost": _lost(Moment.SENDING),
     "answer-lost": _lost(Moment.SENT),

@@ -20,6 +20,10 @@ class Reason(StrEnum):
     CONSENT = "the operator confirmed the shutdown or the fencing"
     ALREADY_DUE = "the harm was due before vmferry began"
     UNPREVENTABLE = "no guard could have prevented the harm"
+    BARE_HARM = "vmferry was gone, and the bare command would have done the same harm"
+    BLOCK_ENDED = "the block of a VM ended with the holds of its dependents"
+    SECOND_INSTANCE = "the end of the hold could have started a second instance"
+    RELEASED = "the removal of the VM's resource had begun"
     FOLLOWER = "the guest is ordered after one that was stopped"
     SAME_REPLICA = "the guest restarted on the replica that it had last written to"
     NO_QUORUM = "a disturbance cost the quorum"
@@ -47,7 +51,6 @@ class Reason(StrEnum):
 class Limit(StrEnum):
     """The known limits of vmferry. docs/safety.md states each in these words."""
 
-    UNSUPERVISED = "Nothing watches over a migration once vmferry has exited"
     PIN = "A constraint can stay after a failure"
     FAILED_MOVE = "A recovery can suspend or remove a preference"
     TIED_MIGRATION = "A failed migration can stop a VM that must move with it"
@@ -58,7 +61,7 @@ class Limit(StrEnum):
     UNPREPARED_BOOT = "After an interrupted shutdown, Pacemaker decides what starts"
     MISSED_SHUTDOWN = "A node that missed the shutdown can fence another at the start"
     FORGOTTEN_GUEST = "A guest without a resource can stay off after a power cut"
-    ABANDONED_HOLD = "Leftover maintenance mode keeps a dead guest down"
+    BLOCKED = "A VM that stays blocked is not restarted if its guest dies"
     HARMFUL_START = "A dead guest stays down if its start would do harm"
     LATE_RESTART = "A guest that dies during a migration is not always restarted at once"
     STALE_START = "A guest can restart on older data if its node fails"

@@ -5,10 +5,12 @@ from __future__ import annotations
 import random
 from collections.abc import Collection, Iterable
 
-from backends.clusters.simulated import World, scheduler
+from backends.clusters.simulated import World, commands, scheduler
 from backends.clusters.simulated.state import Stage, State
 from backends.clusters.simulated.world import TICK_S
 from backends.model.plan import ActionKind
+from backends.model.record import format_date
+from backends.pacemaker.cib.end_dates import END
 from simulation.witness import Witness, copying, is_changing
 
 GUARDS_WITHIN_S = 0.5
@@ -51,6 +53,19 @@ def without_constraints(present: Witness, ids: Iterable[str]) -> Witness:
     other, ids = present.copy(), set(ids)
     other.state.constraints = [each for each in other.state.constraints if each.id not in ids]
     other.state.unsettled = True
+    return other
+
+
+def without_temporary_settings(present: Witness) -> Witness:
+    """Return the witness of a copy of the world in which vmferry's recorded settings have ended.
+    The constraints of its moves stay, as after the bare command."""
+    other = present.copy()
+    state, ended = other.state, {END: format_date(other.state.now - 1)}
+    state.records = {
+        name: {set_id: pairs | ended for set_id, pairs in sets.items()}
+        for name, sets in state.records.items()
+    }
+    commands.end_expired(state)
     return other
 
 

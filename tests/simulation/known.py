@@ -49,19 +49,13 @@ KNOWN_COMPLAINTS = {
             "rebooting web2 → add --allow-reboot to allow it; nothing was changed"
         ]
     },
+    # web2 has reached the target when that goes into standby. The abort of web1 then stops it.
+    "700318 migrate-long command-lost@2 hand-standby@15": {
+        Limit.TIED_MIGRATION: ["web2 was to be stopped"]
+    },
     # db dies while it is held, and a colleague sends it to a node where its disks are not known.
     "8241 migrate hand-adds-order@1 other-guest-off@7 hand-moves-other@8": {
         Limit.HARMFUL_START: ["what is left keeps db down"]
-    },
-    # No node is left online. `check` is CRITICAL, and has web1's maintenance mode among "2 more".
-    "8266 ban hand-standby@5 hand-edits-other@8 source-silent@17": {
-        Limit.ABANDONED_HOLD: [
-            "`check` does not tell of what is left: "
-            + ", ".join(
-                f"vmferry-web1-00000000-{name}"
-                for name in ("by", "format", "maintenance", "run", "set-1", "since")
-            )
-        ]
     },
     # A colleague puts a target into standby as the evacuation removes its settings. Pacemaker then
     # migrates two busy guests at once, and both time out, as they would without vmferry.
@@ -84,6 +78,8 @@ KNOWN_COMPLAINTS = {
     },
     # web1 is blocked when its move ends. The fencing of its node then restarts it on the target.
     "187 migrate source-stops-services@4 source-silent@5": {Limit.PIN: [UNNAMED_CONSTRAINT]},
+    # The recovery has set a constraint that keeps web1 from migrating to its home again.
+    "0 unstandby copy-stalls@9 killed-for-good@17": {Limit.PIN: [UNNAMED_CONSTRAINT]},
     # The shutdown of alpha migrates web2 as soon as the stalled migration of web1 is aborted.
     # libvirt dies at that instant, so both the migration and the stop of web2 fail.
     "187 migrate source-stops-services@4 copy-stalls@5 source-silent@9": {

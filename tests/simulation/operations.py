@@ -48,6 +48,8 @@ class Operation:
     """Whether the VM has its disk on DRBD. Otherwise it has none."""
     fences_source: bool = False
     deletes_orders: bool = False
+    releases: str = ""
+    """The VM whose resource it removes, be it only to take back a failed adoption."""
     displaces: str = ""
     """The VM that it sends to another node, and whose own preference it may remove for that."""
 
@@ -452,10 +454,15 @@ OPERATIONS = {
     "fix": Operation("fix {vm}", _is_fit, _FITNESS, _bare),
     "fix-undo": Operation("undo", lambda s, r: not _is_fit(s, r), _FITNESS, _bare, "fix {vm}"),
     "adopt": Operation(
-        "adopt {vm}", _is_adopted, _RESOURCE, _without_resource, needs_all_nodes=True
+        "adopt {vm}", _is_adopted, _RESOURCE, _without_resource, needs_all_nodes=True, releases=VM
     ),
     "release": Operation(
-        "release {vm}", _is_released, _RESOURCE, needs_all_nodes=True, deletes_orders=True
+        "release {vm}",
+        _is_released,
+        _RESOURCE,
+        needs_all_nodes=True,
+        deletes_orders=True,
+        releases=VM,
     ),
     "undo": Operation(
         "undo",

@@ -38,6 +38,9 @@ class Operator:
 class Process:
     """`vmferry WORDS…`. Its `code` is `None` while it runs, and after it was killed."""
 
+    quits_at_once = False
+    """Whether `interrupt` ends it without winding down, even the first time."""
+
     def __init__(
         self, operator: Operator, words: Sequence[str], connect: Callable[[Process], Backend]
     ) -> None:

@@ -5,13 +5,19 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from functools import partial
+from functools import cached_property, partial
 
 from backends.clusters.simulated import World
 from backends.clusters.simulated.state import State
+from backends.clusters.simulated.temporary import EXPIRED
 from backends.model.replace import replace
 from simulation.excuses import Excuse, Ledger, Limit, Reason
-from simulation.foresight import GUARDS_WITHIN_S, foresee, list_due_migrations
+from simulation.foresight import (
+    GUARDS_WITHIN_S,
+    foresee,
+    list_due_migrations,
+    without_temporary_settings,
+)
 from simulation.witness import (
     AGGRAVATIONS,
     BLIND_S,
@@ -40,6 +46,24 @@ class _Event:
     """The processes that have had a command answered since."""
 
 
+@dataclass
+class _Cause:
+    """A disturbance, or a command that has begun a migration: both happen without vmferry too."""
+
+    before: Witness
+    after: Witness
+
+    @cached_property
+    def bare_harms(self) -> set[Harm]:
+        """The harm that it adds if there are no temporary settings, and nobody steps in."""
+        harms = _list_bare_harms(self.after)
+        return harms and harms - _list_bare_harms(self.before)
+
+
+def _list_bare_harms(present: Witness) -> set[Harm]:
+    return set(foresee(without_temporary_settings(present)).harms)
+
+
 class Referee:
     def __init__(self, witness: Witness, ledger: Ledger, note: Callable[[str], None]) -> None:
         self._witness, self._state, self._ledger, self._note = witness, witness.state, ledger, note
@@ -51,6 +75,11 @@ class Referee:
         """When each VM was last failed, stalled, guarded, down in a hold, or being rescued."""
         self.find_standing_excuse: Callable[[Harm], Reason | Limit | None] = lambda _: None
         """For harm that no single event brings, such as the stops that `--within` accepts."""
+        self.is_abandoned: Callable[[], bool] = lambda: False
+        """Whether vmferry has left its operation unfinished, and nobody has come back."""
+        self._causes: list[_Cause] = []
+        self._blocked: dict[str, set[str]] = {}
+        """The VMs that were blocked at the last look, with their dependents that were held."""
         self.excused: dict[Harm, Excuse] = {}
         self._last_places: dict[tuple[str, int | None], tuple[str, ...]] = {}
         self._down_at: dict[str, float] = {}
@@ -65,6 +94,7 @@ class Referee:
         self._ledger.expire()
         harms, guests = self._witness.look(), self._state.all_guests
         self._follow_migrations()
+        self._follow_blocks()
         self._down_at |= {
             h.name: self._state.now for h in self._state.hosts.values() if not h.alive
         }
@@ -81,6 +111,9 @@ class Referee:
         if (excuse := self._ledger.redeem(harm)) is None:
             if self._has_restarted_in_place(harm):
                 return self._ledger.accept(Reason.SAME_REPLICA, str(harm))
+            if self.is_abandoned() and self._is_bare_harm(harm):
+                self.excused[harm] = Excuse(Reason.BARE_HARM, "the kill", harm, self._state.now)
+                return self._ledger.accept(Reason.BARE_HARM, str(harm))
             return self._has_lost_newest_data(harm) and self._ledger.accept(
                 Limit.STALE_START, str(harm)
             )
@@ -93,6 +126,9 @@ class Referee:
             is_away = partial(self._is_away, harm.victim)
             self._excuse_stops(Reason.FOLLOWER, excuse.event, followers, is_away)
         return True
+
+    def _is_bare_harm(self, harm: Harm) -> bool:
+        return any(harm in each.bare_harms for each in self._causes)
 
     def _was_accident(self, harm: Harm) -> bool:
         """Tell whether the harm was done, and had another excuse than a consent."""
@@ -132,6 +168,21 @@ class Referee:
             event, lasts = f"the failed migration of {vm}", partial(self.is_troubled, vm)
             self._excuse_stops(Limit.TIED_MIGRATION, event, sorted(along), lasts)
         self._failed = failed
+
+    def _follow_blocks(self) -> None:
+        """Excuse the recovery of a VM whose block expires with the holds of its dependents."""
+        state, guests = self._state, self._state.guests
+        for vm, held in self._blocked.items():
+            has_expired = any(EXPIRED in each for each in state.records.get(vm, {}).values())
+            if held and has_expired and vm in guests and not guests[vm].blocked:
+                stopped = sorted({vm, *find_dependents(state, vm)})
+                lasts = partial(self._is_away, vm)
+                self._excuse_stops(Reason.BLOCK_ENDED, "the end date", stopped, lasts)
+        self._blocked = {
+            vm: {each for each in find_dependents(state, vm) if guests[each].maintenance}
+            for vm, guest in guests.items()
+            if guest.blocked
+        }
 
     def _find_exposed(self, vm: str) -> set[str]:
         """Return the VMs that no turn can save if they move along, and this VM's migration fails.
@@ -181,6 +232,13 @@ class Referee:
             self._ledger.grant(Excuse(Reason.CONSENT, "the plan", harm, self._state.now, lasts))
 
     @contextmanager
+    def causing(self) -> Iterator[None]:
+        """Note a disturbance, to compare with the bare command if vmferry is gone later."""
+        before = self._witness.copy()
+        yield
+        self._causes.append(_Cause(before, self._witness.copy()))
+
+    @contextmanager
     def disturbing(
         self, name: str, list_own_faults: Callable[[], Iterable[Harm]] = lambda: ()
     ) -> Iterator[None]:
@@ -210,14 +268,17 @@ class Referee:
         self._events = [e for e in self._events if state.now - e.before.state.now <= BLIND_S]
         unseen = [each for each in self._events if process not in each.known_to]
         unseen = [each for each in unseen if not (is_conditional and each.is_edit)]
-        before = self._witness.copy() if unseen else None
+        before = self._witness.copy()
         due = list_due_migrations(state)
         held = {vm for vm, guest in state.guests.items() if is_held(state, guest)}
         yield
-        for vm, target in list_due_migrations(state) - due:
+        begun = list_due_migrations(state) - due
+        for vm, target in begun:
             if vm not in held or state.records.get(vm):  # else a hold has only delayed it
                 self.own_migrations[vm] = target
                 self.ever_migrated.add(vm)
+        if begun:
+            self._causes.append(_Cause(before, self._witness.copy()))
         for event in self._events:
             event.known_to.add(process)
 
@@ -226,7 +287,7 @@ class Referee:
             command(World(undisturbed.state, decided=False))
             return self._list_due(before) | self._list_due(undisturbed)
 
-        if before is not None and before.state.version != state.version:
+        if unseen and before.state.version != state.version:
             self._excuse_future(Limit.RACE, unseen[0].name, list_other_harm)
 
     def expect_stop(self, vm: str) -> None:
@@ -235,10 +296,11 @@ class Referee:
         self._excuse_stops(Reason.UNPREVENTABLE, "a colleague's stop", [vm], lasts)
 
     def lose_supervisor(self) -> None:
-        """Excuse the preventable harm for which vmferry had no time before it was ended."""
+        """Excuse the preventable harm for which vmferry had no time before it was ended, if the
+        bare command would have done it too. The next vmferry may come too late for it."""
         for deadline, excuse in self._preventable:
-            if self._state.now <= deadline:
-                self._ledger.grant(replace(excuse, reason=Limit.UNSUPERVISED))
+            if self._state.now <= deadline and self._is_bare_harm(excuse.harm):
+                self._ledger.grant(replace(excuse, reason=Reason.BARE_HARM))
         self._preventable.clear()
 
     def _list_due(self, present: Witness) -> set[Harm]:
@@ -257,6 +319,8 @@ class Referee:
             return future
         # An event can postpone harm that an earlier one has excused.
         other = {each for each in list_other_harm() if not self._ledger.expects(each)}
+        if self.is_abandoned():  # What is left must not add to the harm.
+            other |= future.harms.keys() - _list_bare_harms(self._witness)
         own = self.own_migrations
         guarded = foresee(self._witness, guarded=own) if own else future
         for harm, at in future.harms.items():

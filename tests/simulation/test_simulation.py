@@ -143,7 +143,7 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "266 cleanup hand-adds-order@1 hand-stops-other@7",
         "385 cleanup hand-adds-order@1 hand-edits-other@14",
         "1 release hand-adds-order@1",
-        "700318 migrate-long command-lost@2 hand-standby@15",
+        "8266 ban hand-standby@5 hand-edits-other@8 source-silent@17",
         "701295 migrate-keep replica-lures@3",
         "701905 evacuate-standby copy-stalls@6 source-leaves@8 target-leaves@15",
         "582 evacuate",
@@ -245,7 +245,7 @@ def test_no_guest_is_stopped_if_the_target_of_a_copy_closes(monkeypatch) -> None
 
 
 def test_a_colleague_finishes_a_copy_that_has_ended_under_an_abandoned_guard() -> None:
-    result = run(Case.parse("0 migrate hand-standby@4 killed-for-good@6"))
+    result = run(Case.parse("0 migrate hand-standby@4 killed-for-good@6 vmferry-aborts-it@8"))
     trace = "\n".join(result.trace)
     assert "web1 held" in trace and "bob's `abort web1 --yes` exits with 0" in trace, trace
     assert "was stopped" not in trace and not result.complaints, trace
@@ -270,7 +270,7 @@ def test_a_rescue_goes_on_after_one_failed_simulation() -> None:
     result = run(Case.parse("103 unstandby source-stops-services@11 scheduler-fails@13"))
     trace = "\n".join(result.trace)
     assert "crm_simulate returns an error" in trace and "take web1 out of maintenance" in trace
-    assert (result.code, result.complaints) == (0, []), trace
+    assert (result.code, result.complaints) == (ExitCode.FAILED, []), trace
 
 
 def test_each_disturbance_has_its_moments() -> None:

@@ -26,6 +26,7 @@ from simulation.connection import ERROR, Connection
 from simulation.disturbances import BACK_AFTER_S, DISTURBANCES, Blame, Disturbance, Moment, Query
 from simulation.downtime import Downtime, Start, judge_start, list_held_down
 from simulation.excuses import Ledger, Limit
+from simulation.failover import check_failover, find_next_date, list_out_of_sight
 from simulation.foresight import foresee, without_constraints
 from simulation.obstacles import VMFERRY, Obstacles
 from simulation.operations import OPERATIONS, Operation
@@ -111,9 +112,14 @@ class Trial:
         self.witness = Witness(self.state)
         self.ledger = Ledger(self.state, self.result.excuses, self._note)
         self.referee = Referee(self.witness, self.ledger, self._note)
+        self.referee.is_abandoned = lambda: self.is_abandoned
         self.main: Process | None = None
         self.conduct: dict[Process, Conduct] = {}
         self.interrupted: set[Process] = set()
+        self.deserters: set[Process] = set()
+        """The vmferrys that were killed, or told to leave at once."""
+        self.out_of_sight: set[str] = set()
+        """The held VMs whose guests Pacemaker could not see when one of those left."""
         self.set_by_hand: set[str] = set()
         self.set_by_vmferry: set[str] = set()
         self.anchors: set[str] = set()
@@ -146,6 +152,7 @@ class Trial:
         self._doings: set[str] = set()
         self._is_lost = False
         self._is_failing = False
+        self._is_judged = False
         self._successor: Operator | None = None
 
     # The course of a run
@@ -182,14 +189,18 @@ class Trial:
             self._successor = None
             self.start(self.operator, self.operation.goes_on or "clear {stopped}")
             await self._all_ended()
+        self._is_judged = True
         if not self._leftovers():
             return
-        limit.reschedule(limit.when() + MUCH_LATER_S)
+        limit.reschedule(limit.when() + 2 * MUCH_LATER_S)
         if not any(host.alive for host in self.state.hosts.values()):
             self._successor = self.colleague
             for node in self.state.hosts:
                 self.boot(node)
             await self._rest()
+        await self._let_dates_pass()
+        if self.deserters and self.awaits_colleague:
+            self._complain(check_failover(self, self._leftovers()))
         await self._skip(MUCH_LATER_S)
         await self._ask_check()
         if self.awaits_colleague:
@@ -202,6 +213,15 @@ class Trial:
                         await self._take_back(f"{verb} {guest.id}", is_down=not guest.runs_on)
             await self._rest()
             await self._ask_check()
+
+    async def _let_dates_pass(self) -> None:
+        """Watch what Pacemaker does at each end date."""
+        await self._all_ended()
+        while (date := find_next_date(self.state)) is not None:
+            await self._skip(max(0.0, date - self.state.now - 1))
+            self._note("an end date passes")
+            await asyncio.sleep(2)
+            await self._rest()
 
     async def _begin(self) -> None:
         self._before = self.witness.settings()
@@ -220,6 +240,11 @@ class Trial:
     def awaits_colleague(self) -> bool:
         """Whether vmferry is gone for good, and nobody has taken back what it has left."""
         return self._successor is self.colleague
+
+    @property
+    def is_abandoned(self) -> bool:
+        """Whether that vmferry had no chance to clean up."""
+        return self.awaits_colleague and bool(self.deserters) and self._own() is None
 
     async def _ask_check(self) -> None:
         if left := self._leftovers():
@@ -269,9 +294,9 @@ class Trial:
         hosts = self.state.hosts.values()
         if any(not host.online or host.libvirt_down for host in hosts):
             await asyncio.sleep(BACK_AFTER_S)
-        for _ in range(400):  # a start that waits for another VM may wait for ever
-            if not is_changing(self.state):
-                return
+        waited_s = 0  # a start that waits for another VM may wait for ever
+        while is_changing(self.state) and waited_s < 400:
+            waited_s += not copying(self.state)
             await asyncio.sleep(1)
 
     async def _skip(self, seconds: float) -> None:
@@ -310,8 +335,10 @@ class Trial:
             self.at_goal_at = self.state.now
 
     def _reach(self, moment: Moment, text: str) -> None:
-        """Moments are counted while the operator's vmferry runs. An open plan is one moment."""
-        if self._own() is None or self.is_hesitating:
+        """Moments are counted while the operator's vmferry runs, and while the cluster goes on with
+        what it has abandoned. An open plan is one moment."""
+        goes_on = self.is_abandoned and not self._is_judged
+        if not (self._own() or goes_on) or self.is_hesitating:
             self._note(text)
             return
         self._moment += 1
@@ -336,7 +363,8 @@ class Trial:
         is_to_blame = disturbance.blame is Blame.ITS_OWN or (
             disturbance.blame is Blame.IF_FOREIGN and copied not in self.referee.own_migrations
         )
-        with self.referee.disturbing(name) if is_to_blame else nullcontext():
+        blaming = self.referee.disturbing(name) if is_to_blame else nullcontext()
+        with blaming, self.referee.causing():
             disturbance.strike(self)
         self._look()
         self.after_strikes.append(self.witness.copy())
@@ -386,7 +414,8 @@ class Trial:
                         self._note(f"{process.operator.name} reads: {said}")
                 self._note(f"{process} exits with {process.code}: {process.last_line}")
                 self._complain(self._check_exit(process))
-                self._note_what_must_stay(process)
+                if process not in self.deserters:
+                    self._note_what_must_stay(process)
 
         self._tasks.append(asyncio.create_task(follow()))
         return process
@@ -516,15 +545,22 @@ class Trial:
     def kill(self, successor: Operator) -> None:
         if (process := self._own()) is not None:
             process.kill()
-            self.referee.lose_supervisor()
+            self._desert(process)
             self._successor = successor
 
-    def interrupt(self, successor: Operator) -> None:
+    def interrupt(self) -> None:
+        """Press Ctrl-C. The operator does not come back."""
         if (process := self._own()) is not None:
+            if process in self.interrupted or process.quits_at_once:
+                self._desert(process)
             process.interrupt()
             self.interrupted.add(process)
-            self.referee.lose_supervisor()
-            self._successor = successor
+            self._successor = self.colleague
+
+    def _desert(self, process: Process) -> None:
+        self.deserters.add(process)
+        self.out_of_sight |= list_out_of_sight(self.state)
+        self.referee.lose_supervisor()
 
     def boot(self, node: str) -> None:
         if not any(host.alive for host in self.state.hosts.values()):
