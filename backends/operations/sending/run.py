@@ -105,8 +105,9 @@ class Supervision(Protocol):
     def observing(self, observer: Callable[[Cluster], None]) -> AbstractContextManager[None]:
         """Call the observer with each cluster state."""
 
-    def watch(self, vms: Iterable[str]) -> None:
-        """Supervise the migrations of these VMs too."""
+    def watch(self, vms: Iterable[str], part: Run | None = None) -> None:
+        """Supervise the migrations of these VMs too. `part`: the run whose journal entry gets the
+        commands for them, if the supervision has none."""
 
     async def follow(self, run: Run, claim: Claim) -> Outcome:
         """Report a migration's progress, and return its outcome. Raises `WorkflowFailed`."""

@@ -165,12 +165,14 @@ class Supervisor:
         finally:
             self._observers.remove(observer)
 
-    def watch(self, vms: Iterable[str]) -> None:
-        """Supervise the migrations of these VMs too."""
+    def watch(self, vms: Iterable[str], part: Run | None = None) -> None:
+        """Supervise the migrations of these VMs too. `part`: the run whose journal entry gets the
+        commands for them, if the supervision has none."""
+        run = part if part is not None and not self.run.entries else self.run
         self._require_alive()
         for vm in filter(None, map(self.run.cluster.vm, vms)):
             if vm.id not in self._vms:
-                self._vms[vm.id] = SupervisedVM(self.run, vm, self._replicas)
+                self._vms[vm.id] = SupervisedVM(run, vm, self._replicas)
         self._ask_scheduler()  # it has to know the state before a copy begins
 
     async def follow(self, run: Run, claim: Claim) -> Outcome:

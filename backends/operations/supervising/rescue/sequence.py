@@ -174,10 +174,12 @@ async def _hold_vm_and_bystanders(
 
 
 async def _let_migration_end(run: Run, intent: RescueIntent, vm: VM) -> VM:
-    """Wait for the migration to end, and return the VM then. Abort it first if that was requested,
-    or its target is shutting down."""
-    if intent.kind == RescueMode.ABORT or _is_target_leaving(run.cluster, intent.vm):
+    """Wait for the migration to end, and return the VM then. Abort it first if that was
+    requested."""
+    if intent.kind == RescueMode.ABORT:
         await end_copy(run, vm, intent.source or "")
+    elif intent.kind == RescueMode.GUARD and run.supervision is not None:
+        run.supervision.watch([vm.id], run)  # It aborts if the target cannot keep the VM.
     run.say(Stage.FOLLOWING, "waiting for the migration to end")
     ended = await run.until_vm(
         intent.vm,
@@ -248,11 +250,3 @@ async def _clear_after_probe(run: Run, intent: RescueIntent) -> None:
         node = require_vm(run.cluster, intent.vm).node
         kept = f"to keep {intent.vm} on {node}, vmferry had to {late[0].purpose}"
         run.report(note(intent.vm, kept))
-
-
-def _is_target_leaving(cluster: Cluster, vm: str) -> bool:
-    """Whether the VM is being migrated to a node that is shutting down, where no probe would find
-    it."""
-    migration = cluster.migration(vm)
-    target = cluster.node(migration.target or "") if migration is not None else None
-    return target is not None and target.shutting_down

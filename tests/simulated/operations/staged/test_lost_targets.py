@@ -199,3 +199,14 @@ async def test_a_migration_is_repeated_only_once_and_only_if_tuned(backend, jour
     error = await failure_of(confirm(proposal, lambda _: None))
     assert error.ending == STAYS
     assert sum("domjobabort" in each for each in written(backend)) == aborts
+
+
+async def test_a_migration_that_the_operator_guards_is_aborted_too(backend, journal):
+    before = boots(backend)
+    typed(backend, "crm_resource", "--move", "--resource", "web1", "--node", "bravo")
+    await until(lambda: any(each.sent_bytes for each in backend.cluster.migrations), "a copy")
+    guard = asyncio.create_task(rescue(backend, "web1", RescueMode.GUARD, journal, lambda _: None))
+    await until(lambda: backend.cluster.vm("web1").maintenance, "the guard")
+    typed(backend, "crm_standby", "-N", "bravo", "-v", "on")
+    assert (await failure_of(guard)).ending == f"bravo is in standby. {STAYS}"
+    assert "web1" not in rebooted(backend, before)

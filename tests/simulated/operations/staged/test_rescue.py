@@ -215,7 +215,8 @@ async def test_guard_aborts_a_copy_to_a_node_that_shuts_down(backend, journal, c
     state = {"shutting_down": True}
     backend.show(lambda now: with_node(now, "bravo", **state))
     asyncio.get_running_loop().call_later(5, state.clear)
-    await carry_out(rescue, backend, "web1", RescueMode.GUARD, journal)
+    with pytest.raises(WorkflowFailed, match="bravo was leaving the cluster"):
+        await carry_out(rescue, backend, "web1", RescueMode.GUARD, journal)
     assert (place(backend, "web1"), backend.world.guest("web1").boots) == ("alpha", 1)
 
 
