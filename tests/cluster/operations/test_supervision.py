@@ -108,12 +108,21 @@ def test_a_busy_guest(vmferry, aftermath, words):
 @both_commands
 def test_a_guest_that_cannot_converge(vmferry, aftermath, words):
     with busy_after_the_plan(vmferry.lab, aftermath) as resume:
-        result = vmferry.run(*words, at=BEFORE_THE_MOVE, then=resume, code=1)
+        result = vmferry.run(*words, "--no-tune", at=BEFORE_THE_MOVE, then=resume, code=1)
         assert max(pauses_ms(result)) == BUDGET_MS
         assert re.search(
             r"of downtime with --max-pause \d+ms", f"{result.said}{result.documents[-1]}"
         )
         check_stayed(vmferry, aftermath)
+
+
+@pytest.mark.variant
+def test_a_guest_that_stalls_migrates_again_with_auto_converge(vmferry, aftermath):
+    with busy_after_the_plan(vmferry.lab, aftermath) as resume:
+        result = vmferry.run(*MIGRATE, at=BEFORE_THE_MOVE, then=resume)
+        assert sum(f"domjobabort {VM}" in each for each in result.sent) == 1
+        assert any("--unsafe --auto-converge" in each for each in result.sent)
+        check_arrived(vmferry, aftermath, result)
 
 
 @pytest.mark.variant

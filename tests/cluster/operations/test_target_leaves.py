@@ -21,7 +21,8 @@ async def test_pacemaker_is_stopped_on_the_target(
         with held(lab, "web1"):
             await copied(backend, "web1")
             await asyncio.to_thread(lab.stop_pacemaker, "charlie")
-        assert "web1 is running on alpha and was not restarted" in str(await failure_of(task))
+        ending = (await failure_of(task)).ending
+        assert ending.startswith("charlie ") and ending.endswith("web1 is still running on alpha.")
         assert not found(backend, "web1").maintenance
         lab.start_pacemaker("charlie")
     assert not list(journal.interrupted())
