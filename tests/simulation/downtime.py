@@ -8,7 +8,7 @@ from enum import Enum, auto
 
 from backends.clusters.simulated.state import State
 from simulation.foresight import foresee
-from simulation.witness import Witness, get_boot, is_held
+from simulation.witness import Witness, get_boot, is_disabled, is_held
 
 MAX_DELAY_S = 20.0
 """Enough to probe for a guest twice, and to end its hold."""
@@ -27,7 +27,7 @@ def list_held_down(state: State) -> list[str]:
     return [
         guest.id
         for guest in state.guests.values()
-        if is_held(state, guest) and guest.target_role not in ("Stopped", "stopped")
+        if is_held(state, guest) and not is_disabled(guest)
         if get_boot(state, guest) is None
     ]
 

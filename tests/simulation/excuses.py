@@ -21,7 +21,7 @@ class Reason(StrEnum):
     ALREADY_DUE = "the harm was due before vmferry began"
     UNPREVENTABLE = "no guard could have prevented the harm"
     BARE_HARM = "vmferry was gone, and the bare command would have done the same harm"
-    BLOCK_ENDED = "the block of a VM ended with the holds of its dependents"
+    BLOCK_ENDED = "the block of a VM with dependents reached its end date"
     SECOND_INSTANCE = "the end of the hold could have started a second instance"
     RELEASED = "the removal of the VM's resource had begun"
     FOLLOWER = "the guest is ordered after one that was stopped"

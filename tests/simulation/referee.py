@@ -29,6 +29,7 @@ from simulation.witness import (
     Harm,
     Witness,
     find_dependents,
+    is_disabled,
     is_held,
     is_migrating,
 )
@@ -79,7 +80,7 @@ class Referee:
         """Whether vmferry has left its operation unfinished, and nobody has come back."""
         self._causes: list[_Cause] = []
         self._blocked: dict[str, set[str]] = {}
-        """The VMs that were blocked at the last look, with their dependents that were held."""
+        """The VMs that were blocked at the last look, with their enabled dependents."""
         self.excused: dict[Harm, Excuse] = {}
         self._last_places: dict[tuple[str, int | None], tuple[str, ...]] = {}
         self._down_at: dict[str, float] = {}
@@ -128,7 +129,10 @@ class Referee:
         return True
 
     def _is_bare_harm(self, harm: Harm) -> bool:
-        return any(harm in each.bare_harms for each in self._causes)
+        same = {harm}
+        if harm.what == STALE and self._was_accident(Harm(harm.victim, STOPPED, harm.boot - 1)):
+            same.add(harm._replace(boot=harm.boot - 1))  # It would have arrived there live.
+        return any(same & each.bare_harms for each in self._causes)
 
     def _was_accident(self, harm: Harm) -> bool:
         """Tell whether the harm was done, and had another excuse than a consent."""
@@ -170,16 +174,16 @@ class Referee:
         self._failed = failed
 
     def _follow_blocks(self) -> None:
-        """Excuse the recovery of a VM whose block expires with the holds of its dependents."""
+        """Excuse the recovery of a VM whose block expires for the sake of its dependents."""
         state, guests = self._state, self._state.guests
-        for vm, held in self._blocked.items():
+        for vm, dependents in self._blocked.items():
             has_expired = any(EXPIRED in each for each in state.records.get(vm, {}).values())
-            if held and has_expired and vm in guests and not guests[vm].blocked:
+            if dependents and has_expired and vm in guests and not guests[vm].blocked:
                 stopped = sorted({vm, *find_dependents(state, vm)})
                 lasts = partial(self._is_away, vm)
                 self._excuse_stops(Reason.BLOCK_ENDED, "the end date", stopped, lasts)
         self._blocked = {
-            vm: {each for each in find_dependents(state, vm) if guests[each].maintenance}
+            vm: {each for each in find_dependents(state, vm) if not is_disabled(guests[each])}
             for vm, guest in guests.items()
             if guest.blocked
         }

@@ -42,6 +42,7 @@ def test_a_setting_without_an_end_date_is_a_complaint(line, complaint, monkeypat
 def test_a_date_that_stops_a_guest_is_a_complaint(monkeypatch) -> None:
     """The hold of app1 ends, while web1 stays blocked."""
     monkeypatch.setattr("backends.pacemaker.cib.dating._date_blocks", lambda *_: None)
+    monkeypatch.setattr("backends.pacemaker.cib.dating._list_lone_blocks", lambda *_: [])
     assert "app1 was stopped" in replay("0 abort killed-for-good@11").complaints
 
 
@@ -49,11 +50,13 @@ def test_a_date_that_stops_a_guest_is_a_complaint(monkeypatch) -> None:
     ("line", "excuse"),
     [
         ("0 migrate killed-for-good@4 copy-fails@5", Reason.BLOCK_ENDED),
+        ("0 migrate target-dies@5 killed-for-good@13", Reason.BLOCK_ENDED),
+        ("1 migrate-tied hand-standby@12 killed-for-good@18", Reason.BLOCK_ENDED),
         ("1 migrate killed-for-good@4 copy-fails@5", Limit.BLOCKED),
         ("1 migrate killed-for-good@4 hand-standby@5", Reason.BARE_HARM),
     ],
 )
-def test_trouble_after_a_kill_is_excused_by_its_own_reason(line, excuse) -> None:
+def test_trouble_around_a_kill_is_excused_by_its_own_reason(line, excuse) -> None:
     result = replay(line)
     assert result.excuses[excuse] and not result.complaints, "\n".join(result.trace)
 

@@ -209,6 +209,10 @@ def is_held(state: State, guest: Guest) -> bool:
     return guest.maintenance or guest.blocked or state.maintenance
 
 
+def is_disabled(guest: Guest) -> bool:
+    return guest.target_role in ("Stopped", "stopped")
+
+
 def is_changing(state: State) -> bool:
     return bool(state.busy or state.unsettled or any(h.next_at for h in state.hosts.values()))
 

@@ -95,8 +95,15 @@ def _list_lost(cluster: Cluster, records: Sequence[Record]) -> list[Record]:
 
 
 def _is_due(cluster: Cluster, records: Sequence[Record], now: float) -> bool:
-    """Return whether the end date has to be moved on now. A block only follows other dates."""
-    dated = (each for record in records for each in record.settings if each.name != ON_FAIL)
+    """Return whether the end date has to be moved on now. A block follows the holds of its VM's
+    dependents, if there are any."""
+    followed = {r.cause for r in cluster.records if r.maintenance and r.cause != r.resource}
+    dated = (
+        each
+        for record in records
+        for each in record.settings
+        if each.name != ON_FAIL or record.resource not in followed
+    )
     ends = (*(each.until for each in dated), *(record.bans_until for record in records))
     end = min((each for each in ends if each and each > format_date(now)), default=None)
     if end is None or cluster.stale_pacemaker() is not None:

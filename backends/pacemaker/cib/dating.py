@@ -23,6 +23,7 @@ from backends.model.replace import replace
 from backends.pacemaker.cib import records, values
 from backends.pacemaker.cib.locations import expiry_of
 from backends.pacemaker.cib.move_bans import list_move_bans, renew_move_bans
+from backends.pacemaker.cib.shared import SharedCib
 from backends.pacemaker.config.options import timeout_s
 from backends.pacemaker.config.resolver import ResolvedConfig
 from backends.pacemaker.xml import truth
@@ -71,20 +72,45 @@ def update_dates(
             # It must last as long as the guard of its cause.
             records.tidy(open_resource(record.resource), undated=[MAINTENANCE])
     own = [each for each in records.read_records(root) if each.run == run]
-    postponed = _postpone(root, open_resource, own, now, migrating)
-    _date_blocks(root, open_resource, {name for r in own for name in (r.resource, r.cause)}, now)
+    blocks = _list_lone_blocks(root, own, now)
+    postponed = _postpone(root, open_resource, own, blocks, now, migrating)
+    others = {name for r in own for name in (r.resource, r.cause)} - {vm for vm, _ in blocks}
+    _date_blocks(root, open_resource, others, now)
     return postponed
+
+
+def _list_lone_blocks(
+    root: etree._Element, own: Sequence[Record], now: float
+) -> list[tuple[str, Setting]]:
+    """Return the `on-fail=block` of VMs with a dependent that is meant to run, but with no hold
+    whose date they could follow. Pacemaker keeps that dependent down while the VM is blocked."""
+    holds = [each for each in records.read_records(root) if each.maintenance is not None]
+    followed = {r.cause for r in holds if r.cause != r.resource or not _list_dated([r], now)}
+    blocks = [
+        (record.resource, setting)
+        for record in own
+        for setting in record.settings
+        if setting.place and record.resource not in followed
+        if setting.until is None or setting.until > format_date(now)
+    ]
+    dependents = SharedCib(root).dependents if blocks else {}
+    names = {name for vm, _ in blocks for name in dependents.get(vm, ())}
+    primitives = ResolvedConfig(root).primitives() if names else ()
+    roles = {p.id: p.meta().get("target-role", "") for p in primitives if p.id in names}
+    enabled = {name for name, role in roles.items() if role.casefold() != "stopped"}
+    return [(vm, block) for vm, block in blocks if enabled.intersection(dependents.get(vm, ()))]
 
 
 def _postpone(
     root: etree._Element,
     open_resource: Opener,
     own: Sequence[Record],
+    blocks: Sequence[tuple[str, Setting]],
     now: float,
     migrating: Collection[str],
 ) -> list[str]:
     """Move the date on if it is near, or would come before these migrations have ended."""
-    dated = _list_dated(own, now)
+    dated = [*_list_dated(own, now), *blocks]
     names = {*migrating, *(each.resource for each in own)}
     bans = [(ban.get("rsc", ""), expiry_of(ban) or "") for ban in list_move_bans(root)]
     bans = [(vm, end) for vm, end in bans if vm in names and end > format_date(now)]
@@ -94,7 +120,7 @@ def _postpone(
     # Pacemaker may carry out migrations one by one, but does nothing new to a VM that is held.
     at_rest = {name for name, setting in dated if setting.cause == name}
     causes = {*migrating, *(setting.cause or "" for _, setting in dated), *(vm for vm, _ in bans)}
-    limits = _read_limits(root, causes)
+    limits = _read_limits(root, causes | {vm for vm, _ in blocks})
     work_s = sum(limit for name, limit in limits.items() if name not in at_rest)
     work_s += max((limit for name, limit in limits.items() if name in at_rest), default=0)
     least = format_date(now + work_s + RENEWED_WITHIN_S)
