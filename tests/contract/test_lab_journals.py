@@ -6,6 +6,7 @@ import re
 import shlex
 import shutil
 from contextlib import suppress
+from datetime import datetime
 from pathlib import Path
 
 import pytest
@@ -30,13 +31,14 @@ from backends.pacemaker.cib.editor import Editor
 from backends.pacemaker.cib.overrides import as_records
 from backends.pacemaker.cib.parser import parse_cib
 from backends.pacemaker.cib.patches import apply_patch
+from backends.pacemaker.dates import Clock
 from support.operations.scene import boots, left_behind, living, rebooted, typed
 from support.paths import TESTS
 from support.virtual_clock import virtually
 from support.workflow_helpers import carry_out, confirm_and_run
 
 SAMPLES = TESTS / "samples" / "journals-of-the-lab"
-WITH_PATCHES = ("3b3cbee7", "1f5bfed7", "addf79dc", "badc2839")
+WITH_PATCHES = ("3b3cbee7", "1f5bfed7", "addf79dc", "badc2839", "b7084998", "13caff92")
 
 
 @pytest.mark.parametrize("path", sorted(SAMPLES.glob("*/*.jsonl")), ids=lambda path: path.stem)
@@ -162,6 +164,15 @@ def test_record_3_lets_its_vm_migrate_again() -> None:
     assert not root.xpath("//*[@id='cli-prefer-web2' or starts-with(@id, 'vmferry-')]")
 
 
+def test_record_4_has_its_end_date() -> None:
+    cib = (SAMPLES / "13caff92-migrate-killed/cib.xml").read_bytes()
+    end = datetime.fromisoformat("2027-01-05T18:49:08Z").timestamp()
+    for now, is_held in ((end - 1, True), (end + 1, False)):
+        parsed = parse_cib(cib, clock=Clock(now))
+        assert [each.has_expired for each in parsed.records] == 2 * [not is_held]
+        assert [vm.id for vm in parsed.vms if vm.maintenance] == is_held * ["app1"]
+
+
 def test_protection_and_tuning_of_the_journal_are_taken_back_in_the_real_cib() -> None:
     folder = SAMPLES / "8a14daca-migrate-killed"
     notes = (read(path.read_bytes()).entries[1:] for path in folder.glob("*.jsonl"))
@@ -197,6 +208,13 @@ def test_protection_and_tuning_of_the_journal_are_taken_back_in_the_real_cib() -
             [resource_commands.release("app1", None), constraint_commands.clear("web2")],
         ),
         ("badc2839-evacuate-interrupted", [constraint_commands.clear("web1")]),
+        *(
+            (
+                f"{commit}-migrate-killed",
+                [resource_commands.release("app1", None), constraint_commands.clear("web2")],
+            )
+            for commit in ("b7084998", "13caff92")
+        ),
     ],
 )
 def test_records_are_reverted_in_the_real_cib(case, edits) -> None:

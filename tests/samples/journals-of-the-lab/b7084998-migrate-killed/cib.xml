@@ -1,0 +1,305 @@
+<cib validate-with="pacemaker-3.8" crm_feature_set="3.16.1" admin_epoch="0" epoch="7" num_updates="2" cib-last-written="Tue Jan  5 18:42:17 2027" update-origin="alpha" update-client="cibadmin" update-user="root" have-quorum="1" dc-uuid="1">
+  <configuration>
+    <crm_config>
+      <cluster_property_set id="cib-bootstrap-options">
+        <nvpair id="cib-bootstrap-options-cluster-name" name="cluster-name" value="lab"/>
+        <nvpair id="cib-bootstrap-options-stonith-enabled" name="stonith-enabled" value="true"/>
+        <nvpair id="cib-bootstrap-options-stonith-action" name="stonith-action" value="off"/>
+        <nvpair id="cib-bootstrap-options-dc-deadtime" name="dc-deadtime" value="2s"/>
+        <nvpair id="cib-bootstrap-options-cluster-recheck-interval" name="cluster-recheck-interval" value="60s"/>
+        <nvpair id="cib-bootstrap-options-no-quorum-policy" name="no-quorum-policy" value="stop"/>
+        <nvpair id="cib-bootstrap-options-migration-limit" name="migration-limit" value="2"/>
+        <nvpair id="cib-bootstrap-options-load-threshold" name="load-threshold" value="0%"/>
+        <nvpair id="cib-bootstrap-options-have-watchdog" name="have-watchdog" value="false"/>
+        <nvpair id="cib-bootstrap-options-dc-version" name="dc-version" value="2.1.5-a3f44794f94"/>
+        <nvpair id="cib-bootstrap-options-cluster-infrastructure" name="cluster-infrastructure" value="corosync"/>
+      </cluster_property_set>
+    </crm_config>
+    <nodes>
+      <node id="1" uname="alpha"/>
+      <node id="2" uname="bravo"/>
+      <node id="3" uname="charlie"/>
+    </nodes>
+    <resources>
+      <primitive id="fencing" class="stonith" type="fence_lab">
+        <instance_attributes id="fencing-params">
+          <nvpair id="fencing-params-pcmk_host_list" name="pcmk_host_list" value="alpha bravo charlie"/>
+          <nvpair id="fencing-params-pcmk_host_check" name="pcmk_host_check" value="static-list"/>
+        </instance_attributes>
+        <operations>
+          <op id="fencing-monitor" name="monitor" interval="120s" timeout="20s"/>
+        </operations>
+      </primitive>
+      <clone id="storage-clone">
+        <meta_attributes id="storage-clone-meta">
+          <nvpair id="storage-clone-meta-interleave" name="interleave" value="true"/>
+        </meta_attributes>
+        <primitive id="storage" class="ocf" provider="pacemaker" type="Dummy">
+          <operations>
+            <op id="storage-monitor" name="monitor" interval="60s" timeout="20s"/>
+          </operations>
+        </primitive>
+      </clone>
+      <primitive id="web1" class="ocf" provider="heartbeat" type="VirtualDomain">
+        <instance_attributes id="web1-params">
+          <nvpair id="web1-params-config" name="config" value="/srv/lab/vm/web1.xml"/>
+          <nvpair id="web1-params-hypervisor" name="hypervisor" value="qemu:///system"/>
+          <nvpair id="web1-params-migration_transport" name="migration_transport" value="tcp"/>
+          <nvpair id="web1-params-migrate_options" name="migrate_options" value="--unsafe"/>
+          <nvpair id="web1-params-autoset_utilization_cpu" name="autoset_utilization_cpu" value="false"/>
+          <nvpair id="web1-params-autoset_utilization_hv_memory" name="autoset_utilization_hv_memory" value="false"/>
+          <nvpair id="web1-params-autoset_utilization_host_memory" name="autoset_utilization_host_memory" value="false"/>
+          <nvpair id="web1-params-migration_speed" name="migration_speed" value="14"/>
+        </instance_attributes>
+        <meta_attributes id="web1-meta">
+          <nvpair id="web1-meta-allow-migrate" name="allow-migrate" value="true"/>
+        </meta_attributes>
+        <operations>
+          <op id="web1-monitor" name="monitor" interval="60s" timeout="30s"/>
+          <op id="web1-start" name="start" interval="0s" timeout="90s"/>
+          <op id="web1-stop" name="stop" interval="0s" timeout="60s"/>
+          <op id="web1-migrate_to" name="migrate_to" interval="0s" timeout="180s"/>
+          <op id="web1-migrate_from" name="migrate_from" interval="0s" timeout="60s"/>
+        </operations>
+      </primitive>
+      <primitive id="web2" class="ocf" provider="heartbeat" type="VirtualDomain">
+        <instance_attributes id="web2-params">
+          <nvpair id="web2-params-config" name="config" value="/srv/lab/vm/web2.xml"/>
+          <nvpair id="web2-params-hypervisor" name="hypervisor" value="qemu:///system"/>
+          <nvpair id="web2-params-migration_transport" name="migration_transport" value="tcp"/>
+          <nvpair id="web2-params-migrate_options" name="migrate_options" value="--unsafe"/>
+          <nvpair id="web2-params-autoset_utilization_cpu" name="autoset_utilization_cpu" value="false"/>
+          <nvpair id="web2-params-autoset_utilization_hv_memory" name="autoset_utilization_hv_memory" value="false"/>
+          <nvpair id="web2-params-autoset_utilization_host_memory" name="autoset_utilization_host_memory" value="false"/>
+          <nvpair id="web2-params-migration_speed" name="migration_speed" value="22"/>
+        </instance_attributes>
+        <meta_attributes id="web2-meta">
+          <nvpair id="web2-meta-allow-migrate" name="allow-migrate" value="true"/>
+        </meta_attributes>
+        <operations>
+          <op id="web2-monitor" name="monitor" interval="60s" timeout="30s"/>
+          <op id="web2-start" name="start" interval="0s" timeout="90s"/>
+          <op id="web2-stop" name="stop" interval="0s" timeout="60s"/>
+          <op id="web2-migrate_to" name="migrate_to" interval="0s" timeout="180s" on-fail="block"/>
+          <op id="web2-migrate_from" name="migrate_from" interval="0s" timeout="60s" on-fail="block"/>
+        </operations>
+        <meta_attributes id="vmferry-web2-15518185" score="INFINITY">
+          <nvpair id="vmferry-web2-15518185-run" name="vmferry-run" value="15518185"/>
+          <nvpair id="vmferry-web2-15518185-format" name="vmferry-format" value="1"/>
+          <nvpair id="vmferry-web2-15518185-by" name="vmferry-by" value="root@vm"/>
+          <nvpair id="vmferry-web2-15518185-since" name="vmferry-since" value="2027-01-05T18:42:17Z"/>
+          <nvpair id="vmferry-web2-15518185-prefers" name="vmferry-prefers" value="bravo"/>
+          <nvpair id="vmferry-web2-15518185-set-1" name="vmferry-set-1" value="on-fail=block op=web2-migrate_from"/>
+          <nvpair id="vmferry-web2-15518185-set-2" name="vmferry-set-2" value="on-fail=block op=web2-migrate_to"/>
+        </meta_attributes>
+      </primitive>
+      <primitive id="db1" class="ocf" provider="heartbeat" type="VirtualDomain">
+        <instance_attributes id="db1-params">
+          <nvpair id="db1-params-config" name="config" value="/srv/lab/vm/db1.xml"/>
+          <nvpair id="db1-params-hypervisor" name="hypervisor" value="qemu:///system"/>
+          <nvpair id="db1-params-migration_transport" name="migration_transport" value="tcp"/>
+          <nvpair id="db1-params-migrate_options" name="migrate_options" value="--unsafe"/>
+          <nvpair id="db1-params-autoset_utilization_cpu" name="autoset_utilization_cpu" value="false"/>
+          <nvpair id="db1-params-autoset_utilization_hv_memory" name="autoset_utilization_hv_memory" value="false"/>
+          <nvpair id="db1-params-autoset_utilization_host_memory" name="autoset_utilization_host_memory" value="false"/>
+        </instance_attributes>
+        <operations>
+          <op id="db1-monitor" name="monitor" interval="60s" timeout="30s"/>
+          <op id="db1-start" name="start" interval="0s" timeout="90s"/>
+          <op id="db1-stop" name="stop" interval="0s" timeout="60s"/>
+          <op id="db1-migrate_to" name="migrate_to" interval="0s" timeout="180s"/>
+          <op id="db1-migrate_from" name="migrate_from" interval="0s" timeout="60s"/>
+        </operations>
+      </primitive>
+      <primitive id="app1" class="ocf" provider="heartbeat" type="VirtualDomain">
+        <instance_attributes id="app1-params">
+          <nvpair id="app1-params-config" name="config" value="/srv/lab/vm/app1.xml"/>
+          <nvpair id="app1-params-hypervisor" name="hypervisor" value="qemu:///system"/>
+          <nvpair id="app1-params-migration_transport" name="migration_transport" value="tcp"/>
+          <nvpair id="app1-params-migrate_options" name="migrate_options" value="--unsafe"/>
+          <nvpair id="app1-params-autoset_utilization_cpu" name="autoset_utilization_cpu" value="false"/>
+          <nvpair id="app1-params-autoset_utilization_hv_memory" name="autoset_utilization_hv_memory" value="false"/>
+          <nvpair id="app1-params-autoset_utilization_host_memory" name="autoset_utilization_host_memory" value="false"/>
+        </instance_attributes>
+        <meta_attributes id="app1-meta">
+          <nvpair id="app1-meta-allow-migrate" name="allow-migrate" value="true"/>
+        </meta_attributes>
+        <operations>
+          <op id="app1-monitor" name="monitor" interval="60s" timeout="30s"/>
+          <op id="app1-start" name="start" interval="0s" timeout="90s"/>
+          <op id="app1-stop" name="stop" interval="0s" timeout="60s"/>
+          <op id="app1-migrate_to" name="migrate_to" interval="0s" timeout="180s"/>
+          <op id="app1-migrate_from" name="migrate_from" interval="0s" timeout="60s"/>
+        </operations>
+        <meta_attributes id="vmferry-app1-15518185" score="INFINITY">
+          <nvpair id="vmferry-app1-15518185-run" name="vmferry-run" value="15518185"/>
+          <nvpair id="vmferry-app1-15518185-format" name="vmferry-format" value="1"/>
+          <nvpair id="vmferry-app1-15518185-by" name="vmferry-by" value="root@vm"/>
+          <nvpair id="vmferry-app1-15518185-since" name="vmferry-since" value="2027-01-05T18:42:17Z"/>
+          <nvpair id="vmferry-app1-15518185-set-1" name="vmferry-set-1" value="maintenance=TRUE for=web2"/>
+          <nvpair id="vmferry-app1-15518185-maintenance" name="maintenance" value="TRUE"/>
+        </meta_attributes>
+      </primitive>
+      <group id="mail">
+        <primitive id="mail-ip" class="ocf" provider="pacemaker" type="Dummy">
+          <operations>
+            <op id="mail-ip-monitor" name="monitor" interval="60s" timeout="20s"/>
+          </operations>
+        </primitive>
+        <primitive id="mail1" class="ocf" provider="heartbeat" type="VirtualDomain">
+          <instance_attributes id="mail1-params">
+            <nvpair id="mail1-params-config" name="config" value="/srv/lab/vm/mail1.xml"/>
+            <nvpair id="mail1-params-hypervisor" name="hypervisor" value="qemu:///system"/>
+            <nvpair id="mail1-params-migration_transport" name="migration_transport" value="tcp"/>
+            <nvpair id="mail1-params-migrate_options" name="migrate_options" value="--unsafe"/>
+            <nvpair id="mail1-params-autoset_utilization_cpu" name="autoset_utilization_cpu" value="false"/>
+            <nvpair id="mail1-params-autoset_utilization_hv_memory" name="autoset_utilization_hv_memory" value="false"/>
+            <nvpair id="mail1-params-autoset_utilization_host_memory" name="autoset_utilization_host_memory" value="false"/>
+          </instance_attributes>
+          <meta_attributes id="mail1-meta">
+            <nvpair id="mail1-meta-allow-migrate" name="allow-migrate" value="true"/>
+          </meta_attributes>
+          <operations>
+            <op id="mail1-monitor" name="monitor" interval="60s" timeout="30s"/>
+            <op id="mail1-start" name="start" interval="0s" timeout="90s"/>
+            <op id="mail1-stop" name="stop" interval="0s" timeout="60s"/>
+            <op id="mail1-migrate_to" name="migrate_to" interval="0s" timeout="180s"/>
+            <op id="mail1-migrate_from" name="migrate_from" interval="0s" timeout="60s"/>
+          </operations>
+        </primitive>
+      </group>
+    </resources>
+    <constraints>
+      <rsc_location id="prefer-web1" rsc="web1" node="alpha" score="50"/>
+      <rsc_location id="prefer-web2" rsc="web2" node="alpha" score="50"/>
+      <rsc_location id="prefer-db1" rsc="db1" node="bravo" score="50"/>
+      <rsc_location id="prefer-app1" rsc="app1" node="charlie" score="50"/>
+      <rsc_order id="order-app1" first="storage-clone" then="app1" kind="Mandatory"/>
+      <rsc_location id="prefer-mail" rsc="mail" node="bravo" score="50"/>
+      <rsc_order id="app1-after-web2" first="web2" then="app1"/>
+      <rsc_location id="cli-prefer-web2" rsc="web2" role="Started" node="bravo" score="INFINITY"/>
+    </constraints>
+    <rsc_defaults>
+      <meta_attributes id="rsc-options">
+        <nvpair id="rsc-options-resource-stickiness" name="resource-stickiness" value="100"/>
+      </meta_attributes>
+    </rsc_defaults>
+  </configuration>
+  <status>
+    <node_state id="1" uname="alpha" in_ccm="true" crmd="online" crm-debug-origin="do_update_resource" join="member" expected="member">
+      <transient_attributes id="1">
+        <instance_attributes id="status-1">
+          <nvpair id="status-1-.feature-set" name="#feature-set" value="3.16.1"/>
+        </instance_attributes>
+      </transient_attributes>
+      <lrm id="1">
+        <lrm_resources>
+          <lrm_resource id="fencing" type="fence_lab" class="stonith">
+            <lrm_rsc_op id="fencing_last_0" operation_key="fencing_start_0" operation="start" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="25:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:0;25:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="alpha" call-id="11" rc-code="0" op-status="0" interval="0" last-rc-change="1799174526" exec-time="6" queue-time="0" op-digest="6c94f2d083261bab6283ff502cac62ee"/>
+            <lrm_rsc_op id="fencing_monitor_120000" operation_key="fencing_monitor_120000" operation="monitor" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="26:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:0;26:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="alpha" call-id="15" rc-code="0" op-status="0" interval="120000" last-rc-change="1799174526" exec-time="7" queue-time="0" op-digest="a0773dad1110c05b5a31ce1cb5122301"/>
+          </lrm_resource>
+          <lrm_resource id="storage" type="Dummy" class="ocf" provider="pacemaker">
+            <lrm_rsc_op id="storage_last_0" operation_key="storage_start_0" operation="start" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="31:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:0;31:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="alpha" call-id="21" rc-code="0" op-status="0" interval="0" last-rc-change="1799174526" exec-time="27" queue-time="0" op-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8" op-force-restart="  state  " op-restart-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8" op-secure-params="  passwd  " op-secure-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8"/>
+            <lrm_rsc_op id="storage_monitor_60000" operation_key="storage_monitor_60000" operation="monitor" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="32:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:0;32:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="alpha" call-id="23" rc-code="0" op-status="0" interval="60000" last-rc-change="1799174526" exec-time="40" queue-time="0" op-digest="4811cef7f7f94e3a35a70be7916cb2fd" op-secure-params="  passwd  " op-secure-digest="4811cef7f7f94e3a35a70be7916cb2fd"/>
+          </lrm_resource>
+          <lrm_resource id="web1" type="VirtualDomain" class="ocf" provider="heartbeat">
+            <lrm_rsc_op id="web1_last_0" operation_key="web1_start_0" operation="start" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="37:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:0;37:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="alpha" call-id="22" rc-code="0" op-status="0" interval="0" last-rc-change="1799174526" exec-time="1548" queue-time="0" op-digest="9c193a54831fb8412cf384f9b174bcf5"/>
+            <lrm_rsc_op id="web1_monitor_60000" operation_key="web1_monitor_60000" operation="monitor" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="38:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:0;38:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="alpha" call-id="25" rc-code="0" op-status="0" interval="60000" last-rc-change="1799174528" exec-time="245" queue-time="0" op-digest="7cea6db6ec15216826e7833aee2e9de1"/>
+          </lrm_resource>
+          <lrm_resource id="web2" type="VirtualDomain" class="ocf" provider="heartbeat">
+            <lrm_rsc_op id="web2_last_0" operation_key="web2_start_0" operation="start" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="39:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:0;39:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="alpha" call-id="24" rc-code="0" op-status="0" interval="0" last-rc-change="1799174526" exec-time="1512" queue-time="0" op-digest="d0fe5fe4b40bf5b3c1fc5f64ba3de9e8"/>
+            <lrm_rsc_op id="web2_monitor_60000" operation_key="web2_monitor_60000" operation="monitor" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="40:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:0;40:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="alpha" call-id="26" rc-code="0" op-status="0" interval="60000" last-rc-change="1799174528" exec-time="211" queue-time="0" op-digest="3614a8132d118d93d1ca92ba144132fa"/>
+            <lrm_rsc_op id="web2_migrate_to_0" operation_key="web2_migrate_to_0" operation="migrate_to" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="28:2:0:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="-1:193;28:2:0:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="alpha" call-id="-1" rc-code="193" op-status="-1" interval="0" last-rc-change="1799174537" exec-time="0" queue-time="0" migrate_source="alpha" migrate_target="bravo" op-digest="d0fe5fe4b40bf5b3c1fc5f64ba3de9e8"/>
+          </lrm_resource>
+          <lrm_resource id="db1" type="VirtualDomain" class="ocf" provider="heartbeat">
+            <lrm_rsc_op id="db1_last_0" operation_key="db1_monitor_0" operation="monitor" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="5:0:7:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:7;5:0:7:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="alpha" call-id="30" rc-code="7" op-status="0" interval="0" last-rc-change="1799174528" exec-time="108" queue-time="0" op-digest="7c5749a80c4951066eec6ebc8d49d91c"/>
+          </lrm_resource>
+          <lrm_resource id="app1" type="VirtualDomain" class="ocf" provider="heartbeat">
+            <lrm_rsc_op id="app1_last_0" operation_key="app1_monitor_0" operation="monitor" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="6:0:7:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:7;6:0:7:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="alpha" call-id="34" rc-code="7" op-status="0" interval="0" last-rc-change="1799174528" exec-time="143" queue-time="0" op-digest="4590cb9abf6a5511b6fc421bfcc6028b"/>
+          </lrm_resource>
+          <lrm_resource id="mail-ip" type="Dummy" class="ocf" provider="pacemaker">
+            <lrm_rsc_op id="mail-ip_last_0" operation_key="mail-ip_monitor_0" operation="monitor" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="7:0:7:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:7;7:0:7:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="alpha" call-id="38" rc-code="7" op-status="0" interval="0" last-rc-change="1799174528" exec-time="24" queue-time="0" op-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8" op-force-restart="  state  " op-restart-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8" op-secure-params="  passwd  " op-secure-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8"/>
+          </lrm_resource>
+          <lrm_resource id="mail1" type="VirtualDomain" class="ocf" provider="heartbeat">
+            <lrm_rsc_op id="mail1_last_0" operation_key="mail1_monitor_0" operation="monitor" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="8:0:7:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:7;8:0:7:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="alpha" call-id="42" rc-code="7" op-status="0" interval="0" last-rc-change="1799174528" exec-time="143" queue-time="0" op-digest="a785ab5cf31db0935032b8cf7a39b506"/>
+          </lrm_resource>
+        </lrm_resources>
+      </lrm>
+    </node_state>
+    <node_state id="2" uname="bravo" in_ccm="true" crmd="online" crm-debug-origin="do_update_resource" join="member" expected="member">
+      <transient_attributes id="2">
+        <instance_attributes id="status-2">
+          <nvpair id="status-2-.feature-set" name="#feature-set" value="3.16.1"/>
+        </instance_attributes>
+      </transient_attributes>
+      <lrm id="2">
+        <lrm_resources>
+          <lrm_resource id="fencing" type="fence_lab" class="stonith">
+            <lrm_rsc_op id="fencing_last_0" operation_key="fencing_monitor_0" operation="monitor" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="9:0:7:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:7;9:0:7:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="bravo" call-id="5" rc-code="7" op-status="0" interval="0" last-rc-change="1799174526" exec-time="1" queue-time="0" op-digest="6c94f2d083261bab6283ff502cac62ee"/>
+          </lrm_resource>
+          <lrm_resource id="storage" type="Dummy" class="ocf" provider="pacemaker">
+            <lrm_rsc_op id="storage_last_0" operation_key="storage_start_0" operation="start" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="27:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:0;27:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="bravo" call-id="19" rc-code="0" op-status="0" interval="0" last-rc-change="1799174526" exec-time="32" queue-time="0" op-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8" op-force-restart="  state  " op-restart-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8" op-secure-params="  passwd  " op-secure-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8"/>
+            <lrm_rsc_op id="storage_monitor_60000" operation_key="storage_monitor_60000" operation="monitor" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="28:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:0;28:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="bravo" call-id="24" rc-code="0" op-status="0" interval="60000" last-rc-change="1799174526" exec-time="45" queue-time="1" op-digest="4811cef7f7f94e3a35a70be7916cb2fd" op-secure-params="  passwd  " op-secure-digest="4811cef7f7f94e3a35a70be7916cb2fd"/>
+          </lrm_resource>
+          <lrm_resource id="web1" type="VirtualDomain" class="ocf" provider="heartbeat">
+            <lrm_rsc_op id="web1_last_0" operation_key="web1_monitor_0" operation="monitor" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="11:0:7:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:7;11:0:7:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="bravo" call-id="17" rc-code="7" op-status="0" interval="0" last-rc-change="1799174526" exec-time="274" queue-time="0" op-digest="9c193a54831fb8412cf384f9b174bcf5"/>
+          </lrm_resource>
+          <lrm_resource id="web2" type="VirtualDomain" class="ocf" provider="heartbeat">
+            <lrm_rsc_op id="web2_last_0" operation_key="web2_monitor_0" operation="monitor" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="12:0:7:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:7;12:0:7:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="bravo" call-id="18" rc-code="7" op-status="0" interval="0" last-rc-change="1799174526" exec-time="271" queue-time="0" op-digest="d0fe5fe4b40bf5b3c1fc5f64ba3de9e8"/>
+          </lrm_resource>
+          <lrm_resource id="db1" type="VirtualDomain" class="ocf" provider="heartbeat">
+            <lrm_rsc_op id="db1_last_0" operation_key="db1_start_0" operation="start" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="41:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:0;41:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="bravo" call-id="37" rc-code="0" op-status="0" interval="0" last-rc-change="1799174528" exec-time="1681" queue-time="0" op-digest="7c5749a80c4951066eec6ebc8d49d91c"/>
+            <lrm_rsc_op id="db1_monitor_60000" operation_key="db1_monitor_60000" operation="monitor" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="42:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:0;42:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="bravo" call-id="41" rc-code="0" op-status="0" interval="60000" last-rc-change="1799174530" exec-time="197" queue-time="0" op-digest="f7335d77be2b60949cab6422ef1cf8ee"/>
+          </lrm_resource>
+          <lrm_resource id="app1" type="VirtualDomain" class="ocf" provider="heartbeat">
+            <lrm_rsc_op id="app1_last_0" operation_key="app1_monitor_0" operation="monitor" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="14:0:7:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:7;14:0:7:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="bravo" call-id="28" rc-code="7" op-status="0" interval="0" last-rc-change="1799174526" exec-time="345" queue-time="0" op-digest="4590cb9abf6a5511b6fc421bfcc6028b"/>
+          </lrm_resource>
+          <lrm_resource id="mail-ip" type="Dummy" class="ocf" provider="pacemaker">
+            <lrm_rsc_op id="mail-ip_last_0" operation_key="mail-ip_start_0" operation="start" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="45:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:0;45:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="bravo" call-id="38" rc-code="0" op-status="0" interval="0" last-rc-change="1799174528" exec-time="26" queue-time="0" op-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8" op-force-restart="  state  " op-restart-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8" op-secure-params="  passwd  " op-secure-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8"/>
+            <lrm_rsc_op id="mail-ip_monitor_60000" operation_key="mail-ip_monitor_60000" operation="monitor" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="46:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:0;46:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="bravo" call-id="39" rc-code="0" op-status="0" interval="60000" last-rc-change="1799174528" exec-time="10" queue-time="0" op-digest="4811cef7f7f94e3a35a70be7916cb2fd" op-secure-params="  passwd  " op-secure-digest="4811cef7f7f94e3a35a70be7916cb2fd"/>
+          </lrm_resource>
+          <lrm_resource id="mail1" type="VirtualDomain" class="ocf" provider="heartbeat">
+            <lrm_rsc_op id="mail1_last_0" operation_key="mail1_start_0" operation="start" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="47:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:0;47:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="bravo" call-id="40" rc-code="0" op-status="0" interval="0" last-rc-change="1799174528" exec-time="1642" queue-time="0" op-digest="a785ab5cf31db0935032b8cf7a39b506"/>
+            <lrm_rsc_op id="mail1_monitor_60000" operation_key="mail1_monitor_60000" operation="monitor" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="48:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:0;48:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="bravo" call-id="42" rc-code="0" op-status="0" interval="60000" last-rc-change="1799174530" exec-time="73" queue-time="0" op-digest="ef5a4449c92d5c94282b9910c845bc69"/>
+          </lrm_resource>
+        </lrm_resources>
+      </lrm>
+    </node_state>
+    <node_state id="3" uname="charlie" in_ccm="true" crmd="online" crm-debug-origin="do_update_resource" join="member" expected="member">
+      <transient_attributes id="3">
+        <instance_attributes id="status-3">
+          <nvpair id="status-3-.feature-set" name="#feature-set" value="3.16.1"/>
+        </instance_attributes>
+      </transient_attributes>
+      <lrm id="3">
+        <lrm_resources>
+          <lrm_resource id="fencing" type="fence_lab" class="stonith">
+            <lrm_rsc_op id="fencing_last_0" operation_key="fencing_monitor_0" operation="monitor" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="17:0:7:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:7;17:0:7:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="charlie" call-id="9" rc-code="7" op-status="0" interval="0" last-rc-change="1799174526" exec-time="2" queue-time="0" op-digest="6c94f2d083261bab6283ff502cac62ee"/>
+          </lrm_resource>
+          <lrm_resource id="storage" type="Dummy" class="ocf" provider="pacemaker">
+            <lrm_rsc_op id="storage_last_0" operation_key="storage_start_0" operation="start" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="29:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:0;29:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="charlie" call-id="19" rc-code="0" op-status="0" interval="0" last-rc-change="1799174526" exec-time="55" queue-time="0" op-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8" op-force-restart="  state  " op-restart-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8" op-secure-params="  passwd  " op-secure-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8"/>
+            <lrm_rsc_op id="storage_monitor_60000" operation_key="storage_monitor_60000" operation="monitor" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="30:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:0;30:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="charlie" call-id="24" rc-code="0" op-status="0" interval="60000" last-rc-change="1799174526" exec-time="24" queue-time="0" op-digest="4811cef7f7f94e3a35a70be7916cb2fd" op-secure-params="  passwd  " op-secure-digest="4811cef7f7f94e3a35a70be7916cb2fd"/>
+          </lrm_resource>
+          <lrm_resource id="web1" type="VirtualDomain" class="ocf" provider="heartbeat">
+            <lrm_rsc_op id="web1_last_0" operation_key="web1_monitor_0" operation="monitor" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="19:0:7:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:7;19:0:7:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="charlie" call-id="14" rc-code="7" op-status="0" interval="0" last-rc-change="1799174526" exec-time="267" queue-time="0" op-digest="9c193a54831fb8412cf384f9b174bcf5"/>
+          </lrm_resource>
+          <lrm_resource id="web2" type="VirtualDomain" class="ocf" provider="heartbeat">
+            <lrm_rsc_op id="web2_last_0" operation_key="web2_monitor_0" operation="monitor" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="20:0:7:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:7;20:0:7:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="charlie" call-id="18" rc-code="7" op-status="0" interval="0" last-rc-change="1799174526" exec-time="280" queue-time="0" op-digest="d0fe5fe4b40bf5b3c1fc5f64ba3de9e8"/>
+          </lrm_resource>
+          <lrm_resource id="db1" type="VirtualDomain" class="ocf" provider="heartbeat">
+            <lrm_rsc_op id="db1_last_0" operation_key="db1_monitor_0" operation="monitor" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="21:0:7:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:7;21:0:7:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="charlie" call-id="23" rc-code="7" op-status="0" interval="0" last-rc-change="1799174526" exec-time="298" queue-time="0" op-digest="7c5749a80c4951066eec6ebc8d49d91c"/>
+          </lrm_resource>
+          <lrm_resource id="app1" type="VirtualDomain" class="ocf" provider="heartbeat">
+            <lrm_rsc_op id="app1_last_0" operation_key="app1_start_0" operation="start" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="43:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:0;43:0:0:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="charlie" call-id="37" rc-code="0" op-status="0" interval="0" last-rc-change="1799174528" exec-time="1348" queue-time="0" op-digest="4590cb9abf6a5511b6fc421bfcc6028b"/>
+          </lrm_resource>
+          <lrm_resource id="mail-ip" type="Dummy" class="ocf" provider="pacemaker">
+            <lrm_rsc_op id="mail-ip_last_0" operation_key="mail-ip_monitor_0" operation="monitor" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="23:0:7:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:7;23:0:7:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="charlie" call-id="32" rc-code="7" op-status="0" interval="0" last-rc-change="1799174526" exec-time="25" queue-time="0" op-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8" op-force-restart="  state  " op-restart-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8" op-secure-params="  passwd  " op-secure-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8"/>
+          </lrm_resource>
+          <lrm_resource id="mail1" type="VirtualDomain" class="ocf" provider="heartbeat">
+            <lrm_rsc_op id="mail1_last_0" operation_key="mail1_monitor_0" operation="monitor" crm-debug-origin="do_update_resource" crm_feature_set="3.16.1" transition-key="24:0:7:73ed654c-c483-40ed-aa61-629ba2d61421" transition-magic="0:7;24:0:7:73ed654c-c483-40ed-aa61-629ba2d61421" exit-reason="" on_node="charlie" call-id="36" rc-code="7" op-status="0" interval="0" last-rc-change="1799174526" exec-time="209" queue-time="0" op-digest="a785ab5cf31db0935032b8cf7a39b506"/>
+          </lrm_resource>
+        </lrm_resources>
+      </lrm>
+    </node_state>
+  </status>
+</cib>
