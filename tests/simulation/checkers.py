@@ -191,7 +191,7 @@ def check_leftovers(trial: Trial, left: set[str], check: Process) -> Iterator[st
         yield f"`check` does not tell of what is left: {_join_ids(left)}"
     for vm in sorted(concerned.intersection(list_held_down(state)) - trial.held_on_purpose):
         limit = Limit.HARMFUL_START if (vm, state.guests[vm].boots) in trial.spared else None
-        if limit is None and trial.is_abandoned:
+        if limit is None and trial.awaits_colleague:
             limit = excuse_gap(trial, Gap(vm, DOWN))
         what = f"what is left keeps {vm} down"
         if not (check.code == CRITICAL and vm in said and trial.ledger.accept(limit, what)):

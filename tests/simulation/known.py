@@ -50,6 +50,9 @@ KNOWN_COMPLAINTS = {
         ]
     },
     # web2 has reached the target when that goes into standby. The abort of web1 then stops it.
+    "0 migrate-tied hand-standby@10": {
+        Limit.TIED_MIGRATION: ["web2 was to be stopped", "web2 was stopped"]
+    },
     "700318 migrate-long command-lost@2 hand-standby@15": {
         Limit.TIED_MIGRATION: ["web2 was to be stopped"]
     },

@@ -50,7 +50,7 @@ async def _find_none(*_) -> frozenset[str]:
 FAULTS = {
     "no migration counts as endangered": (
         {"operations.supervising.hazards.EndangeredCopies.find": _find_none},
-        "migrate hand-standby",
+        "migrate hand-edits-it",
         "web1 was stopped",
     ),
     "no node is in doubt": (

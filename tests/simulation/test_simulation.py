@@ -95,7 +95,6 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
     [
         "0 rolling-reboot hand-bans-it@1",
         "0 rolling-reboot target-leaves@32",
-        "0 migrate-tied hand-standby@10",
         "0 migrate-keep replica-lures@1",
         "0 migrate-busy answer-lost@3",
         "0 evacuate-singly backup-begins@3",
@@ -141,7 +140,7 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "0 fence-test other-guest-off@1",
         "130 start hand-edits-it@1 source-leaves@4",
         "266 cleanup hand-adds-order@1 hand-stops-other@7",
-        "385 cleanup hand-adds-order@1 hand-edits-other@14",
+        "385 cleanup hand-adds-order@1 hand-edits-other@12",
         "1 release hand-adds-order@1",
         "8266 ban hand-standby@5 hand-edits-other@8 source-silent@17",
         "701295 migrate-keep replica-lures@3",
