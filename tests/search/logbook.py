@@ -85,10 +85,12 @@ class Logbook:
             self._look()
             return deepcopy(self._record)
 
-    def note(self, kind: Kind, vm: str | None = None, node: str | None = None) -> None:
-        """Add something that has happened since the last look."""
+    def note(
+        self, kind: Kind, vm: str | None = None, node: str | None = None, since: float | None = None
+    ) -> None:
+        """Add something that has happened since that time, or since the last look."""
         with self._lock:
-            self._record.facts.append(Fact(kind, self._looked_at, time.time(), vm, node))
+            self._record.facts.append(Fact(kind, since or self._looked_at, time.time(), vm, node))
 
     @contextmanager
     def disconnected(self) -> Iterator[None]:

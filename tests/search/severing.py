@@ -20,6 +20,8 @@ class Severing:
     node: str
     victims: frozenset[str]
     """The guests that the loss of this node would restart without any migration."""
+    copies: tuple[str, ...]
+    """The VMs that were migrating to it."""
     fenced_after_s: float
 
     def list_faults(self) -> Iterator[str]:
@@ -45,4 +47,6 @@ def sever(lab: Lab, vm: str, before: Observation, cib: str) -> Severing | None:
     fenced_after_s = time.monotonic() - began
     simulated = lab.run(source, "crm_simulate", "-R", "-p", f"--node-fail={target}", stdin=cib)
     residents = {name for name, nodes in processes.items() if nodes == (target,)}
-    return Severing(target, frozenset({*residents, *list_orders(simulated)}), fenced_after_s)
+    copies = tuple(name for name, nodes in processes.items() if target in nodes and nodes[1:])
+    victims = frozenset({*residents, *list_orders(simulated)})
+    return Severing(target, victims, copies, fenced_after_s)

@@ -364,8 +364,11 @@ class _Trial:
         lab, cib = self._lab, read_cib(self._lab)
 
         def cut() -> None:
-            self._logbook.is_planned = False
+            self._logbook.is_planned, began = False, time.time()
             self._severing = sever(lab, vm, self.state, cib)
+            # These copies have failed, even if their agents have not returned yet.
+            for name in self._severing.copies if self._severing else ():
+                self._logbook.note(Kind.MIGRATION_FAILED, name, since=began)
 
         call = self._desk.run_slowly(vm, command, self.state, cut, ENDLESS_MIB_PER_S)
         if self._severing is None:
