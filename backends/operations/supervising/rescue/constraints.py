@@ -63,8 +63,8 @@ def list_tied_moves(cluster: Cluster, name: str, target: str | None) -> list[Con
 def list_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
     """Return the CIB edits that remove location constraints before the VM is probed."""
     vm = require_vm(cluster, intent.vm)
-    if _depends_on_arrival(intent, cluster):
-        return []
+    if intent.kind == RescueMode.GUARD:
+        return []  # If its date passed before the probe, a guest that has arrived would restart.
     has_arrived = runs_on_after_failure(vm) == intent.target
     if has_arrived and intent.shown is None and _is_evacuated(cluster, vm):
         return []  # It could return without its constraint, which the evacuation removes.
@@ -72,21 +72,15 @@ def list_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
 
 
 def list_late_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
-    """Return the CIB edits that had to wait until the probe has shown where the guest runs."""
+    """Return the CIB edits that had to wait until the probe has shown where the guest runs. After a
+    guard, what stood in the way of a move goes only if the VM has arrived, and the constraint of an
+    evacuation only if not."""
     vm = require_vm(cluster, intent.vm)
-    if not _depends_on_arrival(intent, cluster):
+    if intent.kind != RescueMode.GUARD:
         return _list_suspension(intent, cluster)
     if vm.node != intent.target:
         return _list_move_clearing(replace(intent, earlier=()), cluster)
     return [] if _is_evacuated(cluster, vm) else _list_move_clearing(intent, cluster)
-
-
-def _depends_on_arrival(intent: RescueIntent, cluster: Cluster) -> bool:
-    """Return whether this is a guard whose edits depend on where the copy ends. What stood in the
-    way of a move goes only if the VM arrives, and the constraint of an evacuation only if not."""
-    if intent.kind != RescueMode.GUARD:
-        return False
-    return bool(intent.earlier) or _is_evacuated(cluster, require_vm(cluster, intent.vm))
 
 
 def _is_evacuated(cluster: Cluster, vm: VM) -> bool:
