@@ -62,6 +62,7 @@ class Limit(StrEnum):
     MISSED_SHUTDOWN = "A node that missed the shutdown can fence another at the start"
     FORGOTTEN_GUEST = "A guest without a resource can stay off after a power cut"
     BLOCKED = "A VM that stays blocked is not restarted if its guest dies"
+    HARMFUL_END = "A VM stays in maintenance mode if its end would harm a guest"
     HARMFUL_START = "A dead guest stays down if its start would do harm"
     LATE_RESTART = "A guest that dies during a migration is not always restarted at once"
     STALE_START = "A guest can restart on older data if its node fails"

@@ -87,6 +87,12 @@ def _without(present: Witness, left: Collection[str]) -> Witness:
     return other
 
 
+def _would_end_harm(present: Witness, vm: str) -> bool:
+    released = present.copy()
+    released.state.guests[vm].maintenance, released.state.unsettled = False, True
+    return bool(foresee(released).harms)
+
+
 def excuse_gap(trial: Trial, gap: Gap) -> Reason | Limit | None:
     """Return why the VM, or one that it depends on, is rightly left alone."""
     state = trial.state
@@ -97,6 +103,8 @@ def excuse_gap(trial: Trial, gap: Gap) -> Reason | Limit | None:
             return Reason.RELEASED
         if guest.maintenance and vm in trial.out_of_sight:
             return Reason.SECOND_INSTANCE
+        if guest.maintenance and trial.witness.boots[vm] and _would_end_harm(trial.witness, vm):
+            return Limit.HARMFUL_END
         is_dead = gap.what != NODE_LOSS or trial.witness.boots[vm] is None
         if guest.blocked and not guest.maintenance and gap.vm == vm and is_dead:
             return Limit.BLOCKED

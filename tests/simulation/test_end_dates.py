@@ -52,6 +52,7 @@ def test_a_date_that_stops_a_guest_is_a_complaint(monkeypatch) -> None:
         ("0 migrate killed-for-good@4 copy-fails@5", Reason.BLOCK_ENDED),
         ("0 migrate target-dies@5 killed-for-good@13", Reason.BLOCK_ENDED),
         ("1 migrate-tied hand-standby@12 killed-for-good@18", Reason.BLOCK_ENDED),
+        ("1 cleanup replica-lures@5 killed-for-good@9", Limit.HARMFUL_END),
         ("1 migrate killed-for-good@4 copy-fails@5", Limit.BLOCKED),
         ("1 migrate killed-for-good@4 hand-standby@5", Reason.BARE_HARM),
     ],
