@@ -49,13 +49,6 @@ KNOWN_COMPLAINTS = {
             "rebooting web2 → add --allow-reboot to allow it; nothing was changed"
         ]
     },
-    # web2 has reached the target when that goes into standby. The abort of web1 then stops it.
-    "0 migrate-tied hand-standby@10": {
-        Limit.TIED_MIGRATION: ["web2 was to be stopped", "web2 was stopped"]
-    },
-    "700318 migrate-long command-lost@2 hand-standby@15": {
-        Limit.TIED_MIGRATION: ["web2 was to be stopped"]
-    },
     # db dies while it is held, and a colleague sends it to a node where its disks are not known.
     "8241 migrate hand-adds-order@1 other-guest-off@7 hand-moves-other@8": {
         Limit.HARMFUL_START: ["what is left keeps db down"]

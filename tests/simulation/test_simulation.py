@@ -140,6 +140,8 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "0 fence-test other-guest-off@1",
         "130 start hand-edits-it@1 source-leaves@4",
         "266 cleanup hand-adds-order@1 hand-stops-other@7",
+        "0 migrate-tied hand-standby@10",
+        "700318 migrate-long command-lost@2 hand-standby@15",
         "385 cleanup hand-adds-order@1 hand-edits-other@12",
         "1 release hand-adds-order@1",
         "8266 ban hand-standby@5 hand-edits-other@8 source-silent@17",

@@ -307,7 +307,7 @@ def _write_operations(state: State, guest: Guest) -> Iterator[str]:
                 "instance_attributes", f"vmferry-{guest.id}-tuning", tuning, score="INFINITY"
             ),
         ]
-        yield write_element("op", words, [*sets, *blocks])
+        yield write_element("op", words, [*blocks, *sets])
 
 
 def write_location(location: Location) -> str:

@@ -144,8 +144,8 @@ def list_rescue_commands(
 
 
 async def plan_block(backend: Backend, vm: VM, mode: RescueMode) -> tuple[Command, ...]:
-    """Return the edits that protect the VM of an abort beyond the end date of its guard."""
-    is_needed = mode == RescueMode.ABORT and not (vm.blocks_on_failure or vm.maintenance)
+    """Return the edits that protect a migrating VM beyond the end date of its guard."""
+    is_needed = mode != RescueMode.RECOVER and not (vm.blocks_on_failure or vm.maintenance)
     if not (is_needed and await can_protect(backend, [vm])):
         return ()
     safeguards = Safeguards((Safeguard(vm.id, DEFAULT_MAX_PAUSE_MS, protect=True),))

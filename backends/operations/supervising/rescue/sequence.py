@@ -154,13 +154,12 @@ async def _hold_vm_and_bystanders(
     name = intent.vm
     has_planned_holds = bool(list_recorded_holds(run.entry))
     if is_own_guard:
-        arrived = [*find_arrived(run, intent)] if intent.kind == RescueMode.GUARD else []
+        arrived = [*find_arrived(run, intent)] if intent.kind != RescueMode.RECOVER else []
         record_holds(run.entry, arrived)
-        vm, mode = require_vm(run.cluster, name), RescueMode(intent.kind)
-        block = await plan_block(run.backend, vm, mode)
+        unguarded = require_vm(run.cluster, name)
         holds = (resource_commands.hold(name, name), *(hold.begin(name) for hold in arrived))
         await run.during_copy(lambda _: holds, Stage.GUARDING)
-        if block:
+        if block := await plan_block(run.backend, unguarded, RescueMode(intent.kind)):
             await run.during_copy(lambda _: block, Stage.GUARDING)
         await run.until_vm(name, lambda vm: vm.maintenance, "maintenance", within_s=SHOWN_WITHIN_S)
     if find_guard(run.cluster, name) is None and not is_own_maintenance(run, name):
