@@ -84,7 +84,19 @@ def written(backend: Backend) -> list[str]:
 def written_as_planned(backend: Backend) -> list[str]:
     """Without the steps of the pause, which a plan can only announce, and with the words that a
     plan has for what is only known later."""
-    return [as_planned(each) for each in written(backend) if "migrate-setmaxdowntime" not in each]
+    commands = (each for each in written(backend) if "migrate-setmaxdowntime" not in each)
+    return [_AtAnyTime(as_planned(each)) for each in commands]
+
+
+class _AtAnyTime(str):
+    """A command that equals the same one with other end dates, which count from when it is made."""
+
+    __slots__ = ()
+    __hash__ = None
+
+    def __eq__(self, other: object) -> bool:
+        own, others = (re.sub(r'end="[-\d]+T[\d:]+Z"', "", str(each)) for each in (self, other))
+        return own == others
 
 
 def as_planned(command: str) -> str:

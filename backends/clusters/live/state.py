@@ -61,7 +61,7 @@ def parse_state(
     _require_success(query, where, "cibadmin")
     said = answers.get("clock", no_answer).stdout.strip()
     clock = Clock(float(said)) if said.isdigit() else Clock()
-    ahead_s = clock.now_s - time.time()
+    ahead_s = clock.now_s - time.time() if said.isdigit() else 0.0
     cib = parse_cib(query.stdout, agents=agents, clock=clock, before=before.cib if before else None)
     _require_success(mon, where, "crm_mon")
     status = parse_status(mon.stdout)

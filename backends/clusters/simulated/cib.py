@@ -274,10 +274,12 @@ def _write_vm(state: State, guest: Guest) -> str:
     if guest.migration_speed_bytes_per_s:
         parameters["migration_speed"] = str(guest.migration_speed_bytes_per_s // MiB)
     parameters |= guest.parameters
+    ordinary, *temporary_sets = _write_meta(state, guest.id)
     children = [
         _write_set("instance_attributes", f"{guest.id}-params", parameters),
-        *_write_meta(state, guest.id),
+        ordinary,
         write_element("operations", {}, _write_operations(state, guest)),
+        *temporary_sets,
     ]
     return write_element("primitive", words, children)
 

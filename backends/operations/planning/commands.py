@@ -116,8 +116,9 @@ class _DryRun:
         migration settings."""
         names = {*cleared, *(vm.id for vm in self._cluster.vms if vm.group in cleared)}
         records = [record for record in self._list_own_records() if record.cause in names]
-        # A VM that migrates again still needs its safeguards.
-        spent = [record for record in records if self._trips[record.cause] < 2]
+        # A VM that migrates again still needs its safeguards, and so does one that is guarded.
+        guarded = {r.resource for r in records if r.maintenance and r.cause == r.resource}
+        spent = [r for r in records if self._trips[r.cause] < 2 and r.cause not in guarded]
         self._write((*step, *self._list_guards(self._unguarded)), reverted=spent)
         self._unguarded = []
 

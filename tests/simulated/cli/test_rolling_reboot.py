@@ -133,7 +133,7 @@ def test_what_protect_sets_is_taken_back_before_a_pause(
     assert ended.code == 0 and written(backend) == []
     assert "on-fail=block" in ended.out
     assert vmferry(*words, "--yes", on=(second := again(backend))).code == 0
-    assert 'on-fail="block"' in "".join(written(second)) and on_fail(backend) == before
+    assert 'name="on-fail" value="block"' in "".join(written(second)) and on_fail(backend) == before
     rest = again(backend)
     ended = vmferry("rolling-reboot", "--end", "--yes", on=rest)
     assert ended.code == 0, ended.err

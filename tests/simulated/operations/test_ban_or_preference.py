@@ -11,6 +11,7 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model.change import ChangeKind
 from backends.model.commands import node_commands
+from backends.model.errors import WorkflowFailed
 from backends.model.migration import MigrationPolicy
 from backends.model.replace import replace
 from backends.operations.planning.proposal import Context
@@ -83,19 +84,18 @@ async def test_a_migration_that_fails_was_warned_of_and_is_no_success(journal: J
         assert "web1 was restarted without your confirmation" in error.what
 
 
-async def test_the_migration_is_guarded_if_its_target_goes_into_standby(journal: Journal) -> None:
+async def test_the_migration_is_aborted_if_its_target_goes_into_standby(journal: Journal) -> None:
     async with SimulatedBackend(5, 16, 1, speed=6, scenario="calm") as backend:
         banning = asyncio.create_task(make(backend, ChangeKind.BAN, "web1", journal))
         try:
             await until(lambda: (m := backend.cluster.migration("web1")) and m.percent, "a copy")
             target = backend.cluster.migration("web1").target
             backend.world.execute(node_commands.standby(target, on=True).argv)
-            await until(lambda: found(backend, "web1").maintenance, "it is guarded")
-            await banning
+            with pytest.raises(WorkflowFailed, match=f"{target} was in standby"):
+                await banning
         finally:
             await cancel(banning)
-        assert found(backend, "web1").constraints, "the guard leaves the ban"
-        assert found(backend, "web1").node not in ("alpha", target)
+        assert found(backend, "web1").node not in (None, target)
         assert (backend.world.guest("web1").boots, unfinished(journal)) == (1, [])
 
 

@@ -16,7 +16,6 @@ from backends.model.impact import (
     Start,
 )
 from backends.model.loss import Loss, LossKind
-from backends.model.plan import Command
 from backends.model.replace import replace
 from backends.operations.workflows.adoption.places import find_home, list_unfit
 from backends.operations.workflows.adoption.resource import Draft, Wishes
@@ -52,11 +51,11 @@ def finding(impact=CANNOT_RUN, state=State.WRONG, topic=Topic.STORAGE, node="bra
     return Finding(topic, "disks", state, "a fault", node=node, impact=impact, **more)
 
 
-def list_banned(fault, cluster=HEALTHY, constraints=()):
+def list_banned(fault, cluster=HEALTHY, *, needs_services=False):
     nodes = [node.name for node in cluster.nodes]
     context = SimpleNamespace(cluster=cluster, nodes=nodes, targets=lambda _: nodes[1:])
-    fitting = Fitting((), constraints, None, (), (), (), context, Report((fault,)))
-    return [node for node, _ in list_unfit(fitting, "wiki", "alpha")]
+    fitting = Fitting((), (), None, (), (), (), context, Report((fault,)))
+    return [node for node, _ in list_unfit(fitting, "wiki", "alpha", needs_services=needs_services)]
 
 
 @pytest.mark.parametrize(
@@ -83,8 +82,8 @@ def test_guest_is_banned_only_where_it_will_never_start(fault, banned):
     ],
 )
 def test_standby_excuses_only_storage_that_pacemaker_will_start(fault, state, is_ordered, banned):
-    constraints = (Command(("cibadmin",), "order it after its storage"),) if is_ordered else ()
-    assert list_banned(fault, with_node(HEALTHY, "bravo", **state), constraints) == banned
+    cluster = with_node(HEALTHY, "bravo", **state)
+    assert list_banned(fault, cluster, needs_services=is_ordered) == banned
 
 
 @pytest.mark.parametrize(
