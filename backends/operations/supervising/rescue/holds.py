@@ -116,8 +116,8 @@ async def hold_bystanders(run: Run, intent: RescueIntent) -> None:
 
     bystanders = await find_bystanders(run.backend, name, until_release, holds_migrations=True)
     if stopped := _name_unconfirmed_stops(cluster, intent, bystanders.actions):
-        if not _is_all_fenced(run.cluster):
-            raise Outdated(f"{name} is in maintenance mode, and a node has not been fenced yet")
+        if any(map(_is_failing_over, (cluster, run.cluster))):  # It may have ended meanwhile.
+            raise Outdated(f"{name} is in maintenance mode, and a failover has not ended yet")
         raise WorkflowFailed(
             f"{name} stays in maintenance mode: probing it would stop {stopped}",
             fix=f"put {stopped} into maintenance mode; "
@@ -229,6 +229,11 @@ def list_remaining_holds(run: Run) -> list[Hold]:
 def _is_all_fenced(cluster: Cluster) -> bool:
     """Return whether no node waits to be fenced."""
     return not any(node.unclean for node in cluster.nodes)
+
+
+def _is_failing_over(cluster: Cluster) -> bool:
+    """Return whether a node waits to be fenced, or a guest is being started."""
+    return not _is_all_fenced(cluster) or any(vm.state is VMState.STARTING for vm in cluster.vms)
 
 
 def _is_released(run: Run, hold: Hold, cluster: Cluster) -> bool:

@@ -234,3 +234,17 @@ async def test_vm_on_its_way_is_held_if_the_rescue_would_change_its_target(
     ]
     plan = await plan_rescue(backend, web1(backend), mode)
     assert ([each.resource for each in plan.held], plan.stopped) == (held, stopped)
+
+
+@pytest.mark.parametrize(
+    "before",
+    [with_node(GUARDED, "bravo", **UNCLEAN), with_vm(GUARDED, "db", state=VMState.STARTING)],
+)
+async def test_a_stop_that_was_predicted_during_a_failover_is_asked_again(backend, run, before):
+    def end_failover(commands):
+        backend.cluster = GUARDED
+        return [STOP_DB] if PROBE in commands else []
+
+    backend.cluster, backend.predict = before, end_failover
+    with pytest.raises(Outdated):
+        await holds.hold_bystanders(run, GUARDING)
