@@ -68,7 +68,8 @@ async def _replay_before_losses(
 def _shows_beginning(inputs: Sequence[TransitionInput], node: str, trace: Trace) -> bool:
     """Return whether the inputs show the node in normal use before its VMs last had to leave."""
     before = inputs[: trace.last_absence or 0]
-    return any(is_in_service(each, node) for each in before)
+    healthy = (each for each in before if node not in each.cib.obstacles.health)
+    return any(is_in_service(each, node) for each in healthy)
 
 
 def _find_gap(

@@ -1,10 +1,11 @@
-"""Notices when a node is back in service, and offers to return its former VMs."""
+"""Notices when a node can run its former VMs again, and offers to return them."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from functools import partial
 
+from backends.analysis.moves.exclusions import Reason, why_cannot_keep
 from backends.model.cluster import Cluster, NodeState
 from backends.model.errors import VmferryError
 from backends.model.keys import own_key
@@ -24,6 +25,10 @@ class FailbackService:
         self._absent: set[str] | None = None
         """The nodes to look at once they are online; `None` before the first state."""
         self._seen_absent: set[str] = set()
+        self._places: dict[str, str] = {}
+        """Where each VM last ran."""
+        self._driven_off: dict[str, set[str]] = {}
+        """By node: the VMs that it could not keep when they left, although it was in service."""
         self._offers: dict[str, tuple[str, ...]] = {}
 
     def follow(self, cluster: Cluster) -> None:
@@ -36,15 +41,42 @@ class FailbackService:
             self._absent = {node.name for node in cluster.nodes if node.name not in used}
         is_busy = any(action.whole_node for action in self._runner.under_way)
         is_rolling = any(node.rolling_reboot for node in cluster.nodes)  # It returns VMs itself.
+        self._note_departures(cluster)
         for node in cluster.nodes:
             if node.state is not NodeState.ONLINE:
                 self._absent.add(node.name)
                 self._seen_absent.add(node.name)
                 self.withdraw(node.name)
-            elif node.name in self._absent and not (is_busy or is_rolling):
-                self._absent.remove(node.name)
-                offer = partial(self._offer, node.name)
-                self._runner.ui.run_in_background(f"failback {node.name}", offer, exclusive=True)
+            elif is_busy or is_rolling:
+                continue
+            elif self._take_recovery(cluster, node.name):
+                self._start_offer(node.name, f"{node.name} can run its VMs again")
+            elif node.name in self._absent:
+                is_news = node.name in self._seen_absent
+                self._start_offer(node.name, f"{node.name} is back" if is_news else None)
+
+    def _note_departures(self, cluster: Cluster) -> None:
+        for vm in cluster.vms:
+            if vm.node is None:
+                continue
+            source, self._places[vm.id] = self._places.get(vm.id, vm.node), vm.node
+            found = why_cannot_keep(cluster, vm, source) if source != vm.node else None
+            if found is not None and found.reason is Reason.OBSTACLE:
+                self._driven_off.setdefault(source, set()).add(vm.id)
+
+    def _take_recovery(self, cluster: Cluster, node: str) -> bool:
+        """Return whether the node can now keep a VM that it could not. It says so only once."""
+        driven_off = self._driven_off.get(node, set())
+        vms = filter(None, map(cluster.vm, driven_off))
+        welcome = {vm.id for vm in vms if why_cannot_keep(cluster, vm, node) is None}
+        driven_off -= welcome
+        return bool(welcome)
+
+    def _start_offer(self, node: str, news: str | None) -> None:
+        if self._absent is not None:
+            self._absent.discard(node)
+        offer = partial(self._offer, node, news)
+        self._runner.ui.run_in_background(f"failback {node}", offer, exclusive=True)
 
     def is_offered(self, cluster: Cluster, node: str) -> bool:
         vms = filter(None, map(cluster.vm, self._offers.get(node, ())))
@@ -60,9 +92,10 @@ class FailbackService:
         former = await find_former_vms(context, node, seen, only_recent=only_recent)
         return await wait_for_failover(context, former)
 
-    async def _offer(self, node: str) -> None:
-        # A notice is only for what has just happened. Otherwise the footer is enough.
-        ui, is_news = self._runner.ui, node in self._seen_absent
+    async def _offer(self, node: str, news: str | None) -> None:
+        """`news`: what has just happened. Only that deserves a notice; otherwise the footer is
+        enough."""
+        ui, is_news = self._runner.ui, news is not None
         try:
             former = await self.find_former(node, only_recent=not is_news)
             vms = tuple(await find_returns(self._runner.context, node, former.away))
@@ -75,8 +108,6 @@ class FailbackService:
         ui.redraw()
         if is_news and vms:
             which = f"{len(vms)} VMs" if vms[1:] else vms[0]
-            ui.notify(
-                f"{node} is back. Press {own_key('b')} to move {which} back.", timeout_s=_NOTICE_S
-            )
+            ui.notify(f"{news}. Press {own_key('b')} to move {which} back.", timeout_s=_NOTICE_S)
         elif is_news and former.doubt:
-            self._runner.warn(f"{node} is back, but {former.describe_doubt()}.")
+            self._runner.warn(f"{news}, but {former.describe_doubt()}.")

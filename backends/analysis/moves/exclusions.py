@@ -80,16 +80,20 @@ def why_cannot_keep(
     A certain reason comes before any other. `tolerated`: obstacles in spite of which the scheduler
     has chosen the node. `actions`: what it plans now, if it has been asked.
     """
-    if (reason := _judge_node(cluster.node(node))) is not None:
+    if (reason := judge_node(cluster.node(node))) is not None:
         return Exclusion(vm.id, node, reason)
     if any(ban.node == node for ban in list_bans_in_force(cluster, vm)):
         return Exclusion(vm.id, node, Reason.BAN)
-    for obstacle in vm.obstacles:
-        if obstacle.node == node and not obstacle.is_preference and obstacle not in tolerated:
-            return Exclusion(vm.id, node, Reason.OBSTACLE, obstacle.reason)
+    if obstacle := find_obstacle((each for each in vm.obstacles if each not in tolerated), node):
+        return Exclusion(vm.id, node, Reason.OBSTACLE, obstacle.reason)
     if services := list_stopping_services(cluster, node, actions):
         return Exclusion(vm.id, node, Reason.SERVICE, services[0])
     return None
+
+
+def find_obstacle(obstacles: Iterable[Obstacle], node: str) -> Obstacle | None:
+    """Return the first of a VM's obstacles because of which this node cannot keep it."""
+    return next((each for each in obstacles if each.node == node and not each.is_preference), None)
 
 
 def list_departing(cluster: Cluster) -> list[str]:
@@ -112,10 +116,10 @@ def list_departing(cluster: Cluster) -> list[str]:
 def is_lost(cluster: Cluster, node: str | None) -> bool:
     """Return whether the cluster has lost this node. Only a partition with quorum can tell."""
     known = cluster.node(node or "")
-    return known is not None and _judge_node(known) is Reason.LOST and cluster.quorum is not False
+    return known is not None and judge_node(known) is Reason.LOST and cluster.quorum is not False
 
 
-def _judge_node(node: Node | None) -> Reason | None:
+def judge_node(node: Node | None) -> Reason | None:
     """Return why the node takes no VM at all."""
     if node is None or node.state in (NodeState.UNCLEAN, NodeState.OFFLINE):
         return Reason.LOST

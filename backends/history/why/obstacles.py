@@ -36,7 +36,7 @@ def barriers(vm: str, then: TransitionInput) -> tuple[Obstacle, ...]:
     """Return what kept the VM from each node, as far as the input says."""
     found = [
         each
-        for each in then.cib.obstacles.of(vm, _locate_resources(then))
+        for each in list_obstacles(vm, then)
         if then.nodes.get(each.node) is not NodeState.OFFLINE
     ]
     found += [
@@ -50,6 +50,11 @@ def barriers(vm: str, then: TransitionInput) -> tuple[Obstacle, ...]:
     ]
     found += [Obstacle(node, "Pacemaker was stopping") for node in sorted(then.node_states.leaving)]
     return tuple(dict.fromkeys(found))
+
+
+def list_obstacles(vm: str, then: TransitionInput) -> tuple[Obstacle, ...]:
+    """Return the obstacles that the VM had in this input, like `VM.obstacles` of the present."""
+    return then.cib.obstacles.of(vm, _locate_resources(then))
 
 
 def _locate_resources(then: TransitionInput) -> dict[str, tuple[str, ...]]:
@@ -150,7 +155,9 @@ def _find_remaining_constraints(
         each.vm for each in chain if each.kind in (EventKind.BAN, EventKind.PREFER) and each.vm
     ]
     for name in dict.fromkeys([vm, *moved]):
-        left = [each.id for each in newest.cib.all_constraints if each.vm == name]
+        own = (each for each in newest.cib.all_constraints if each.vm == name)
+        is_cause = name in moved  # Otherwise a custom one is just part of the configuration.
+        left = [each.id for each in own if is_cause or each.kind is not ConstraintKind.CUSTOM]
         if not left:
             continue
         verb = "are" if len(left) > 1 else "is"

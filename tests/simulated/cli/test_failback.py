@@ -139,6 +139,32 @@ def test_a_vm_that_was_moved_away_before_stays_away(site, displace):
     assert site.places == before
 
 
+def test_a_visitor_that_was_sent_home_before_a_standby_stays_there(site):
+    visitor = next(vm for vm, node in site.before.items() if node == "charlie")
+    site.type(f"move {visitor} {NODE}")
+    site.type(f"move {visitor} charlie")
+    empty_vm_by_vm(site)
+    site.type(f"failback {NODE}")
+    assert site.places == site.before
+
+
+def test_the_own_evacuees_return_also_from_a_node_that_they_once_had_to_leave(site, vmferry):
+    empty_vm_by_vm(site)
+    before = site.places
+    assert vmferry("evacuate", "bravo", "--yes", on=site.backend).code == 0
+    assert on(site.backend, NODE) & {*site.former}
+    for command in ("unstandby", "failback"):
+        assert vmferry(command, "bravo", "--yes", on=site.backend).code == 0
+    assert site.places == before
+
+
+def test_after_two_evacuations_in_a_row_each_vm_ends_on_its_first_node(site, vmferry):
+    away = [(command, node) for node in (NODE, "bravo") for command in ("evacuate", "unstandby")]
+    for words in (*away, ("failback", NODE), ("failback", "bravo")):
+        assert vmferry(*words, "--yes", on=site.backend).code == 0
+    assert site.places == site.before
+
+
 def test_a_failback_lifts_no_ban(site):
     evacuate(site)
     banned, *others = site.former
