@@ -49,3 +49,8 @@ def test_only_the_vm_of_a_killed_dc_counts_as_displaced() -> None:
 def test_a_live_migration_is_no_outage(release: str) -> None:
     kept = Kept.read(SAMPLES / release / "a_vm_was_moved_live.tar.xz")
     assert not outages(build_timeline(kept.inputs, kept.fencings))
+
+
+def test_a_vm_that_has_reached_its_migration_threshold_counts_as_displaced() -> None:
+    kept = Kept.read(SAMPLES / "bookworm/migration_threshold_was_reached.tar.xz")
+    assert trace_vms(kept.inputs, "alpha", {}).displaced == ("web2",)

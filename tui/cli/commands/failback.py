@@ -37,7 +37,7 @@ from tui.cli.session import Session
 @click.argument("node", shell_complete=names_of("nodes"))
 @takes_change_options()
 def failback(session: Session, given: ChangeOptions, node: str) -> int:
-    """Move VMs back to NODE if they were running there before it failed or was evacuated.
+    """Move VMs back to NODE if they left because it failed, was evacuated or could not keep them.
 
     vmferry finds these VMs in Pacemaker's history, so it does not matter who evacuated NODE. A VM
     that cannot migrate live, or does not fit on NODE, stays where it is.
