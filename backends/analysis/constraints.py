@@ -2,7 +2,8 @@
 
 A move removes only what stands in its way, and an evacuation nothing. A VM has only one
 `cli-prefer` constraint, so its own is displaced by that of a move, and put back afterwards. So is
-that of its group, which would weigh as much as the move.
+that of its group, which would weigh as much as the move. A custom constraint is never in the way:
+it is the site's own, whatever its id.
 
 `crm_resource --ban` bans a VM from the node that it leaves. So a VM that is banned from several
 nodes where it never ran, or from a node without its agent, is banned on purpose. SEAPATH's
@@ -18,6 +19,7 @@ from datetime import datetime
 
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind, SitePreference, VMState
 from backends.model.commands import constraint_commands, edit_marks
+from backends.model.explanation import INFINITY
 from backends.model.plan import Command
 from backends.model.record import Life, Record
 from backends.model.replace import replace
@@ -29,6 +31,8 @@ NOT_INSTALLED_RC = 5
 
 def why_on_purpose(vm: VM, constraint: Constraint) -> str | None:
     """Why this constraint seems to be deliberate; `None` if nothing suggests it."""
+    if constraint.kind is ConstraintKind.CUSTOM:
+        return "no move or ban leaves such a constraint"
     if constraint.expires is not None or constraint.node is None or constraint in vm.move_bans:
         return None
     if vm.agent == SEAPATH:
@@ -121,8 +125,8 @@ def list_shown_vms(cluster: Cluster) -> tuple[VM, ...]:
     shown = []
     for vm in cluster.vms:
         if vm.id in moved:
-            bans = tuple(each for each in vm.constraints if each.kind is ConstraintKind.BAN)
-            vm = replace(vm, constraints=bans)
+            others = (each for each in vm.constraints if each.kind is not ConstraintKind.PREFER)
+            vm = replace(vm, constraints=tuple(others))
         shown.append(vm)
     return tuple(shown)
 
@@ -153,13 +157,25 @@ def find_ban(cluster: Cluster, vm: VM, node: str) -> Constraint | None:
 
 
 def find_preference(cluster: Cluster, vm: VM) -> Constraint | None:
-    """Return the VM's own preference, also while the constraint of a move displaces it."""
-    present = next((each for each in vm.constraints if each.kind is ConstraintKind.PREFER), None)
+    """Return the VM's own `cli-prefer` constraint, whatever it says, also while the constraint of
+    a move displaces it."""
+    present = find_displaceable(vm)
     if present is None or (move := _find_move(cluster, present)) is None:
         return present
-    if move.displaced is None:
+    if (own := move.displaced) is None:
         return None
-    return replace(present, node=move.displaced.node, expires=move.displaced.expires)
+    kind = ConstraintKind.CUSTOM if own.is_custom else ConstraintKind.PREFER
+    return replace(
+        present, node=own.node, kind=kind, expires=own.expires, score=own.score, xml=own.xml
+    )
+
+
+def find_displaceable(vm: VM) -> Constraint | None:
+    """Return the constraint that a move or a pin of the VM would overwrite."""
+    name = constraint_commands.preference_id(vm.id)
+    return next(
+        (c for c in vm.constraints if c.kind is ConstraintKind.PREFER or c.id == name), None
+    )
 
 
 def as_group(vm: VM) -> VM:
@@ -174,9 +190,10 @@ def find_owner(cluster: Cluster, name: str) -> VM | None:
 
 
 def list_preferences(cluster: Cluster, vm: VM) -> list[Constraint]:
-    """Return what `find_preference` finds for the VM and for its group."""
+    """Return the preferences of INFINITY that `find_preference` finds for the VM and its group."""
     owners = (vm, as_group(vm)) if vm.group_constraints else (vm,)
-    return [*filter(None, (find_preference(cluster, each) for each in owners))]
+    found = filter(None, (find_preference(cluster, each) for each in owners))
+    return [each for each in found if each.kind is ConstraintKind.PREFER]
 
 
 def prefers(cluster: Cluster, vm: VM, node: str) -> bool:
@@ -193,6 +210,8 @@ def is_group_moved(vm: VM, target: str) -> bool:
 
 def _find_move(cluster: Cluster, preference: Constraint) -> Record | None:
     """Return the record of the move that has set this constraint, if any."""
+    if preference.kind is not ConstraintKind.PREFER:
+        return None
     moves = (each for each in cluster.records if each.prefers and each.resource == preference.vm)
     return next((each for each in moves if each.prefers == preference.node), None)
 
@@ -280,7 +299,7 @@ def plan_clearing(
     edits = []
     for owner in (vm, as_group(vm)) if is_group_moved(vm, target) else (vm,):
         own = find_preference(cluster, owner)
-        if own is None or own.node is None or own in removed:
+        if own is None or own in removed:
             edits.append(constraint_commands.clear_move(owner.id, target))
         else:
             edits.append(constraint_commands.restore_preference(own, target))
@@ -343,30 +362,43 @@ def _clear(
 ) -> Command:
     """Return the command that removes one constraint. If that has displaced a preference which is
     not among `removed`, the command restores it."""
-    if constraint.kind is ConstraintKind.BAN:
+    if constraint.kind is not ConstraintKind.PREFER:
         return _remove(vm, constraint)
-    xml = ""
-    if (move := _find_move(cluster, constraint)) is not None:
+    if _find_move(cluster, constraint) is not None:
         preference = find_preference(cluster, vm)
-        xml = move.displaced.xml if move.displaced else ""
     if preference is None or preference in removed:
         return _remove(vm, constraint)
-    return constraint_commands.restore_preference(preference, constraint.node, xml)
+    return constraint_commands.restore_preference(preference, constraint.node)
 
 
 def _remove(vm: VM, constraint: Constraint) -> Command:
-    """Return the command that removes one constraint. `crm_resource --clear` would remove all that
-    name its node."""
-    node = constraint.node
-    is_alone = all(each == constraint or each.node != node for each in vm.constraints)
-    if constraint.id == f"cli-prefer-{vm.id}" and node and is_alone and not constraint.node_left:
+    """Return the command by which an operation removes one constraint."""
+    if constraint.kind is ConstraintKind.PREFER:
+        return removing(vm, constraint)
+    return constraint_commands.delete_constraint(constraint.id)
+
+
+def removing(vm: VM, constraint: Constraint) -> Command:
+    """Return the command that removes this constraint and no other. `crm_resource --clear` goes by
+    ids, and removes both the ban and the preference for a node."""
+    node = constraint.node or ""
+    ban = constraint_commands.ban_id(vm.id, node)
+    others = (each for each in vm.constraints if each != constraint)
+    is_alone = not any(each.node == node or each.id == ban for each in others)
+    if node and is_alone and _can_clear(constraint):
         return constraint_commands.clear_move(vm.id, node)
     return constraint_commands.delete_constraint(constraint.id)
 
 
+def _can_clear(constraint: Constraint) -> bool:
+    """Whether `crm_resource --clear` is sure to remove it."""
+    return constraint_commands.is_as_usual(constraint) and not constraint.node_left
+
+
 def clearing_all(vm: VM) -> tuple[Command, ...]:
-    """The commands that remove every constraint that a move or a ban has left on the VM."""
-    left = tuple(constraint_commands.delete_constraint(c.id) for c in vm.constraints if c.node_left)
+    """The commands that remove every `cli-` constraint of the VM."""
+    missed = (each for each in vm.constraints if not _can_clear(each))
+    left = tuple(constraint_commands.delete_constraint(each.id) for each in missed)
     has_others = len(left) < len(vm.constraints)
     every = (constraint_commands.clear(vm.id), *left) if has_others or not left else left
     return tuple(map(edit_marks.permanent, every))
@@ -394,9 +426,34 @@ def describe(cluster: Cluster, vm: VM, target: str, *, keep: bool = False) -> It
         if each.node != target and not attracts(cluster, each):
             home = each.node or "the nodes of its rule"
             yield f"{each.id} will point to {target} instead of {home}"
+    own = find_preference(cluster, vm)
+    if keep and own is not None and own.kind is ConstraintKind.CUSTOM:
+        yield (
+            f"{own.id} will be overwritten with INFINITY for {target}; "
+            f"now it {describe_custom(own)}"
+        )
     for node, ban in deliberate_bans(vm).items():
         if node != target:
             yield f"{ban.id} remains and keeps {vm.id} off {node} ({why_on_purpose(vm, ban)})"
+
+
+def describe_custom(constraint: Constraint) -> str:
+    """Say what a custom constraint does, such as `gives alpha the score 100`."""
+    where = constraint.node or "the nodes of its rule"
+    if constraint.score is None:
+        return f"gives {where} a score that varies"
+    text = f"gives {where} the score {format_score(constraint.score)}"
+    if role := re.search(r"\srole=.(?!Started)(\w+)", constraint.xml, re.IGNORECASE):
+        return f"{text} for the role {role[1]}"
+    has_condition = "<rule" in constraint.xml and constraint.node and not constraint.expires
+    return f"{text} while its rule applies" if has_condition else text
+
+
+def format_score(score: int) -> str:
+    """Return a score as Pacemaker spells it."""
+    if abs(score) < INFINITY:
+        return str(score)
+    return "INFINITY" if score > 0 else "-INFINITY"
 
 
 def list_bans_in_force(cluster: Cluster, vm: VM) -> list[Constraint]:

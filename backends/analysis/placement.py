@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from backends.analysis.constraints import is_in_force
+from backends.analysis.constraints import describe_custom, is_in_force
 from backends.analysis.health.sightings import advise_on_sighting, describe_sighting
 from backends.analysis.hosts import needs_libvirt, why_cannot_host, why_no_libvirt
 from backends.analysis.pauses import UNNOTICED, advise_on_pause
@@ -123,6 +123,8 @@ def _place(cluster: Cluster, vm: VM, node: Node, scores: Mapping[str, int] | Non
         if constraint.node == node.name and is_in_force(cluster, constraint):
             verb = "bans it from" if constraint.kind is ConstraintKind.BAN else "pins it to"
             said = f"{constraint.id} {verb} this node"
+            if constraint.kind is ConstraintKind.CUSTOM:
+                said = f"{constraint.id} {describe_custom(constraint)}"
             if not any(constraint.id in reason for reason in reasons):
                 reasons.append(said)
     return Place(node.name, score, tuple(reasons))

@@ -54,6 +54,9 @@ class ExpectedState(StrEnum):
     PREFERRED = "preferred"
     """It prefers the node, and runs on no other."""
     NOT_PREFERRED = "not preferred"
+    SCORED = "scored"
+    """It has a custom constraint for the node, which says nothing about where it runs."""
+    NOT_SCORED = "not scored"
 
 
 class ChangeStep(Struct, frozen=True):

@@ -222,11 +222,18 @@ class SitePreference(msgspec.Struct, frozen=True):
 
 class ConstraintKind(StrEnum):
     PREFER = "prefer"
+    """INFINITY for one node, under the id that every move of the resource uses."""
     BAN = "ban"
+    """-INFINITY for one node."""
+    CUSTOM = "custom"
+    """Anything else, such as another score, a role or a condition. It is the site's own, and only
+    the scheduler can tell its effect."""
 
 
-class Constraint(msgspec.Struct, frozen=True):
-    """A location constraint that a move or a ban left on a VM (`cli-prefer-*`, `cli-ban-*`)."""
+@dataclass(frozen=True, slots=True)
+class Constraint:
+    """A location constraint with an id like those of moves and bans (`cli-prefer-*`, `cli-ban-*`).
+    Its `kind` follows from what it says, not from that id."""
 
     id: str
     vm: str
@@ -237,6 +244,18 @@ class Constraint(msgspec.Struct, frozen=True):
     node_left: bool = False
     """Whether its node has left the cluster. `crm_resource --clear` does not remove such a
     constraint."""
+    score: int | None = None
+    """That of a custom constraint, if it is a single number."""
+    xml: str = field(default="", compare=False)
+    """The element as it was read, unless `add_constraint` would write the same without it."""
+
+    @property
+    def direction(self) -> ConstraintKind:
+        """Whether it is for its node (`PREFER`) or against it (`BAN`), however strongly."""
+        if self.kind is not ConstraintKind.CUSTOM:
+            return self.kind
+        is_for = self.id.startswith("cli-prefer-") if self.score is None else self.score >= 0
+        return ConstraintKind.PREFER if is_for else ConstraintKind.BAN
 
 
 class Operation(msgspec.Struct, frozen=True):

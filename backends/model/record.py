@@ -78,6 +78,9 @@ class Displaced(Struct, frozen=True):
     xml: str
     node: str | None
     expires: str | None = None
+    is_custom: bool = False
+    score: int | None = None
+    """As in `Constraint`."""
 
 
 class Record(Struct, frozen=True):

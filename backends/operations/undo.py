@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
-from itertools import islice
+from itertools import chain, islice
 
 from msgspec import Struct
 
@@ -14,8 +14,10 @@ from backends.journal.intents import ChangeIntent, EvacuationIntent, MoveIntent,
 from backends.journal.store import Intent, Journal
 from backends.model.change import Change
 from backends.model.cluster import Cluster, Constraint, ConstraintKind
+from backends.model.commands import constraint_commands
+from backends.model.commands.constraint_commands import preference_id
 from backends.model.errors import Refused
-from backends.model.plan import VerdictKind
+from backends.model.plan import Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.planning.completion import advise, with_report
@@ -25,7 +27,12 @@ from backends.operations.progress import Stage
 from backends.operations.resume import describe, spec_of
 from backends.operations.workflows.change.bans import plan_again
 from backends.operations.workflows.change.proposal import propose_change
-from backends.operations.workflows.move.proposal import MoveOptions, MoveProposal, propose_moves
+from backends.operations.workflows.move.proposal import (
+    MoveOptions,
+    MoveProposal,
+    list_rewrites,
+    propose_moves,
+)
 
 MOST = 10
 """How many past actions are offered."""
@@ -142,15 +149,16 @@ def _list_moves_back(cluster: Cluster, workflows: Sequence[_Workflow]) -> Iterat
             yield name, home
 
 
-def _find_going_home(own: Sequence[Intent], moves: Sequence[tuple[str, str]]) -> frozenset[str]:
-    """Return the VMs that go back to a node for which they had a lasting preference until these
-    workflows removed it. The constraint of the move back is that very preference."""
+def _find_going_home(
+    own: Sequence[Intent], moves: Sequence[tuple[str, str]]
+) -> tuple[Constraint, ...]:
+    """Return the lasting preferences that these workflows have removed, and to whose nodes the VMs
+    go back. Each takes the place of the constraint of the move back."""
     homes = []
     for intent in own:
         if isinstance(intent, MoveIntent):
-            homes += [each for each in _list_lost(intent) if each.kind is ConstraintKind.PREFER]
-    lasting = [(each.vm, each.node) for each in homes if each.expires is None]
-    return frozenset(vm for vm, node in moves if (vm, node) in lasting)
+            homes += [each for each in _list_lost(intent) if each.id == preference_id(each.vm)]
+    return tuple(each for each in homes if each.expires is None and (each.vm, each.node) in moves)
 
 
 def _list_lost(move: MoveIntent) -> tuple[Constraint, ...]:
@@ -240,10 +248,27 @@ async def _propose_moves_back(context: Context, past: PastAction) -> MoveProposa
     if not possible:
         raise Refused(f"no VM can move back now: {'; '.join(reasons)}", fix="nothing was changed")
     remarks = [Remark(reason, Level.CAUTION) for reason in reasons]
-    title, options = f"Undo {past.what}", MoveOptions(undoes=past.at, going_home=past.going_home)
+    homes = await _list_restorable(context, past.going_home, possible)
+    title, options = f"Undo {past.what}", MoveOptions(undoes=past.at, going_home=homes)
     proposal = await propose_moves(context, title, possible, options, remarks)
     if proposal.refusal is not None and past.going_home:
         # VMs that are tied together may be unable to move apart. The next undo restores the homes.
         options = MoveOptions(undoes=past.at)
         proposal = await propose_moves(context, title, possible, options, remarks)
     return replace(proposal, label="Move back")
+
+
+async def _list_restorable(
+    context: Context, preferences: Sequence[Constraint], moves: Sequence[Verdict]
+) -> dict[str, Constraint]:
+    """Return by VM the preferences that these moves can restore. One that differs from the
+    constraint of a move is left for the next undo, if Pacemaker would act on that difference."""
+    places = {vm: each.node for each in moves for vm in each.vms}
+    homes = {each.vm: each for each in preferences if each.vm in places}
+    if last_write := list_rewrites(homes.values()):
+        moving = [constraint_commands.moves(places, keep=True)]
+        before = await context.backend.simulate_states([moving])
+        after = await context.backend.simulate_states([moving, last_write])
+        if [*chain(*after)] != [*chain(*before)]:
+            return {vm: each for vm, each in homes.items() if not each.xml}
+    return homes

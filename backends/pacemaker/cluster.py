@@ -12,6 +12,7 @@ from backends.model.cluster import (
     VM,
     Cluster,
     Constraint,
+    ConstraintKind,
     LiveMigration,
     Migration,
     Node,
@@ -293,7 +294,7 @@ def _find_requested_moves(
     migratable = {vm.id for vm in cib.vms if vm.allow_migrate}
     for constraint in cib.constraints:
         vm, target = constraint.vm, constraint.node
-        if constraint.id != f"cli-prefer-{vm}" or vm not in migratable:
+        if constraint.kind is not ConstraintKind.PREFER or vm not in migratable:
             continue
         nodes = places.get(vm, ())
         if len(nodes) != 1:

@@ -11,6 +11,10 @@ from pathlib import Path
 
 import pytest
 from lxml import etree
+from support.operations.scene import boots, left_behind, living, rebooted, typed
+from support.paths import TESTS
+from support.virtual_clock import virtually
+from support.workflow_helpers import carry_out, confirm_and_run
 
 from backends.clusters.simulated import SimulatedBackend, probes
 from backends.clusters.simulated.state import Guest, MiB
@@ -32,10 +36,6 @@ from backends.pacemaker.cib.overrides import as_records
 from backends.pacemaker.cib.parser import parse_cib
 from backends.pacemaker.cib.patches import apply_patch
 from backends.pacemaker.dates import Clock
-from support.operations.scene import boots, left_behind, living, rebooted, typed
-from support.paths import TESTS
-from support.virtual_clock import virtually
-from support.workflow_helpers import carry_out, confirm_and_run
 
 SAMPLES = TESTS / "samples" / "journals-of-the-lab"
 WITH_PATCHES = ("3b3cbee7", "1f5bfed7", "addf79dc", "badc2839", "b7084998", "13caff92")
@@ -143,8 +143,9 @@ def test_record_2_restores_the_home_that_its_move_has_displaced() -> None:
     cib = (SAMPLES / "badc2839-displaced-home/cib.xml").read_bytes()
     assert b'name="vmferry-format" value="2"' in cib
     [record] = parse_cib(cib).records
-    home = Constraint("cli-prefer-web1", "web1", record.displaced.node, ConstraintKind.PREFER)
-    restore = constraint_commands.restore_preference(home, record.prefers, record.displaced.xml)
+    own = record.displaced
+    home = Constraint("cli-prefer-web1", "web1", own.node, ConstraintKind.PREFER, xml=own.xml)
+    restore = constraint_commands.restore_preference(home, record.prefers)
     patch = Editor(cib, new_owner("run")).write([restore], [record], ())
     apply_patch(root := etree.fromstring(cib), patch.argv[-1])
     assert root.xpath("//rsc_location[@id='cli-prefer-web1']/@node") == ["alpha"]

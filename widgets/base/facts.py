@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Set
 
 from textual.content import Content
 
+from backends.analysis.constraints import describe_custom
 from backends.analysis.health.problems import Problem, ProblemKind
 from backends.model.cluster import Cluster, Constraint, ConstraintKind, Fencing
 from backends.model.fencings import get_local_time
@@ -21,7 +22,9 @@ LABEL = 12
 def constraint_text(constraint: Constraint) -> str:
     """What a leftover constraint does."""
     node = constraint.node or "an unknown node"
-    if constraint.kind is ConstraintKind.PREFER:
+    if constraint.kind is ConstraintKind.CUSTOM:
+        text = f"it {describe_custom(constraint)}"
+    elif constraint.kind is ConstraintKind.PREFER:
         text = f"the VM runs on {node} whenever possible"
     else:
         text = f"the VM must not run on {node}, even as a last resort"

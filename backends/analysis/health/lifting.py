@@ -21,7 +21,8 @@ def advise_on_constraint(cluster: Cluster, constraint: Constraint) -> str:
     if constraint.node is None or constraint.node_left or cluster.vm(constraint.vm) is None:
         # vmferry lifts none that has a rule, that names no present node, or that is a group's.
         return in_shell(str(delete_constraint(constraint.id)), cluster.shell)
-    return shlex.join(("vmferry", constraint.kind.value, constraint.vm, constraint.node, "--lift"))
+    verb = constraint.direction.value
+    return shlex.join(("vmferry", verb, constraint.vm, constraint.node, "--lift"))
 
 
 def advise_on_bans(

@@ -10,8 +10,11 @@ from backends.analysis.constraints import (
     deliberate_bans,
     describe,
     find_ban,
+    is_in_force,
+    list_bans,
     list_overruled,
     prefers,
+    removing,
     why_on_purpose,
 )
 from backends.analysis.health.lifting import advise_on_constraint
@@ -134,8 +137,13 @@ def _find_objections_there(cluster: Cluster, vm: VM, node: str) -> Iterator[str]
         yield f"{ban.id} keeps the group of {vm.id} off {node}: remove it first with {lift}"
     elif (ban := deliberate_bans(vm).get(node)) is not None:
         purpose = f"apparently on purpose ({why_on_purpose(vm, ban)})"
-        lift = in_shell(str(constraint_commands.clear_move(vm.id, node)), cluster.shell)
+        lift = in_shell(str(removing(vm, ban)), cluster.shell)
         yield f"{ban.id} keeps {vm.id} off {node}, {purpose}: remove it first with {lift}"
+    else:
+        for ban in list_bans(vm, node):  # A move lifts only the ban that has the usual id.
+            if is_in_force(cluster, ban) and not constraint_commands.is_as_usual(ban):
+                lift = advise_on_constraint(cluster, ban)
+                yield f"{ban.id} keeps {vm.id} off {node}: remove it first with {lift}"
 
 
 def assess_move(

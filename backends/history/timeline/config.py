@@ -164,7 +164,10 @@ class _Configurations(Struct, frozen=True):
         old = {each.id: each for each in self.before.cib.constraints}
         new = {each.id: each for each in self.after.cib.constraints}
         for name, constraint in new.items():
-            if name not in old or old[name].node != constraint.node:
+            if name not in old or (old[name].node, old[name].kind) != (
+                constraint.node,
+                constraint.kind,
+            ):
                 yield self._set(constraint)
         for name, constraint in old.items():
             if name not in new:
@@ -185,7 +188,7 @@ class _Configurations(Struct, frozen=True):
                 )
 
     def _set(self, constraint: Constraint) -> Change:
-        ban = constraint.kind is ConstraintKind.BAN
+        ban = constraint.direction is ConstraintKind.BAN
         verb, kind = ("banned from", EventKind.BAN) if ban else ("told to run on", EventKind.PREFER)
         severity = Severity.WARNING if ban else Severity.NEUTRAL
         text = f"{constraint.vm} was {verb} {constraint.node} ({constraint.id})"

@@ -14,7 +14,7 @@ from backends.history.inputs.partitions import GONE
 from backends.history.inputs.transition import TransitionInput
 from backends.history.timeline.config import is_kept_from_migrating
 from backends.history.timeline.vm_events import active_on
-from backends.model.cluster import Constraint
+from backends.model.cluster import Constraint, ConstraintKind
 from backends.model.commands import constraint_commands, resource_commands
 from backends.model.event_kind import EventKind
 from backends.model.plan import Action, ActionKind, Command
@@ -86,13 +86,16 @@ def what_ifs(
     if case.was_alive:
         yield from _of_the_living(vm, case.decisive, chain, slowest_s)
         yield from _with_other_settings(case.decisive)
-    left = tuple(each for each in case.decisive.cib.all_constraints if each.vm == case.vm)
+    own = [each for each in case.decisive.cib.all_constraints if each.vm == case.vm]
+    left = tuple(each for each in own if each.kind is not ConstraintKind.CUSTOM)
     is_moved = any(each.resource == vm.id and each.prefers for each in case.decisive.cib.records)
     if left and not (is_moved and case.was_alive):  # The constraint of a move is no leftover.
         names = ", ".join(each.id for each in left)
+        removals = tuple(constraint_commands.delete_constraint(each.id) for each in left)
+        is_usual = all(map(constraint_commands.is_as_usual, own))
         yield Counterfactual(
             f"without the leftover {names}",
-            (constraint_commands.clear(vm.id),),
+            (constraint_commands.clear(vm.id),) if is_usual else removals,
             without=left,
             caveat="removing a constraint may move the VM",
         )

@@ -105,8 +105,23 @@ def ban_id(vm: str, node: str) -> str:
     return f"cli-ban-{vm}-on-{node}"
 
 
-def add_constraint(constraint: Constraint) -> Command:
-    """Set a ban or a preference with the elements and ids that `crm_resource` writes."""
+def preference_id(vm: str) -> str:
+    """Return the id that `crm_resource` gives to the constraint of every move of this resource."""
+    return f"cli-prefer-{vm}"
+
+
+def is_as_usual(constraint: Constraint) -> bool:
+    """Return whether this is a ban or a preference that `crm_resource` finds by its id."""
+    if constraint.kind is ConstraintKind.BAN:
+        return constraint.id == ban_id(constraint.vm, constraint.node or "")
+    return constraint.kind is ConstraintKind.PREFER
+
+
+def format_constraint(constraint: Constraint) -> str:
+    """Return a constraint as it was read, or else with the elements and ids that `crm_resource`
+    writes."""
+    if constraint.xml:
+        return constraint.xml
     name, vm, node = map(escaped, (constraint.id, constraint.vm, constraint.node or ""))
     score, ids = "-INFINITY", [f"{name}-{part}" for part in ("rule", "expr", "lifetime")]
     if constraint.kind is ConstraintKind.PREFER:
@@ -119,22 +134,22 @@ def add_constraint(constraint: Constraint) -> Command:
             f'id="{ids[2]}" operation="lt" end="{escaped(constraint.expires)}"/>'
             "</rule></rsc_location>"
         )
-    text = f'<constraints><rsc_location id="{name}" rsc="{vm}" role="Started"{rest}</constraints>'
+    return f'<rsc_location id="{name}" rsc="{vm}" role="Started"{rest}'
+
+
+def add_constraint(constraint: Constraint) -> Command:
+    """Set a new ban or preference, or write back one that was read."""
     return Command(
-        (*SET_CONSTRAINTS, text),
+        (*SET_CONSTRAINTS, f"<constraints>{format_constraint(constraint)}</constraints>"),
         f"set the constraint {constraint.id}",
         meaning=Meaning(Verb.SET_CONSTRAINT, (constraint.vm,), constraint.node, name=constraint.id),
     )
 
 
-def restore_preference(preference: Constraint, target: str | None, xml: str = "") -> Command:
-    """Put a VM's own preference back in place of the constraint of its move to `target`. `xml`: the
-    element as it was, if that is known."""
-    argv = add_constraint(preference).argv
-    if xml:
-        argv = (*SET_CONSTRAINTS, f"<constraints>{xml}</constraints>")
+def restore_preference(preference: Constraint, target: str | None) -> Command:
+    """Put a VM's own preference back in place of the constraint of its move to `target`."""
     return Command(
-        argv,
+        add_constraint(preference).argv,
         f"restore the preference of {preference.vm} for {preference.node or 'its nodes'}",
         meaning=Meaning(Verb.CLEAR, (preference.vm,), target),
     )
@@ -143,7 +158,7 @@ def restore_preference(preference: Constraint, target: str | None, xml: str = ""
 def keep_move(vm: str, target: str) -> Command:
     """Return the edit that makes the constraint of a move the VM's own preference, so that the one
     which it has displaced is forgotten."""
-    kept = Constraint(f"cli-prefer-{vm}", vm, target, ConstraintKind.PREFER)
+    kept = Constraint(preference_id(vm), vm, target, ConstraintKind.PREFER)
     purpose = f"keep the preference of {vm} for {target}"
     return permanent(replace(restore_preference(kept, target), purpose=purpose))
 

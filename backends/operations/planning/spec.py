@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from backends.journal.store import Intent
 from backends.model.change import Change
-from backends.model.cluster import Cluster
+from backends.model.cluster import Cluster, Constraint
 from backends.model.plan import Command
 from backends.operations.planning.proposal import AnyProposal, Context
 from backends.operations.sending.run import Run
@@ -41,8 +41,8 @@ class PastAction(Struct, frozen=True):
     """The change that undoes the action."""
     moves: tuple[tuple[str, str], ...] = ()
     """The VMs that have to move back, each with its node."""
-    going_home: frozenset[str] = frozenset()
-    """Those of them that get back their preference for that node."""
+    going_home: tuple[Constraint, ...] = ()
+    """The preferences for those nodes that they get back."""
     standby: str | None = None
     """The node whose standby has to end."""
     why_not: str = ""

@@ -11,13 +11,18 @@ from typing import NoReturn
 
 from lxml import etree
 
-from backends.model.commands.constraint_commands import SET_CONSTRAINTS, ban_id, unprobed_id
+from backends.model.commands.constraint_commands import (
+    SET_CONSTRAINTS,
+    ban_id,
+    preference_id,
+    unprobed_id,
+)
 from backends.model.commands.op_commands import SET_OPERATION
 from backends.model.errors import BadAnswer
 from backends.model.plan import Command
 from backends.pacemaker.cib import records
 from backends.pacemaker.cib.group_moves import list_group_moves
-from backends.pacemaker.cib.locations import is_cli_constraint, node_of
+from backends.pacemaker.cib.locations import is_of_site, node_of
 from backends.pacemaker.cib.move_bans import update_move_bans
 from backends.pacemaker.cib.patches import apply_patch
 from backends.pacemaker.cib.stickiness import lower_stickiness
@@ -164,8 +169,8 @@ def _clear(cib: etree._Element, vm: str) -> None:
     (`cli_resource_clear` of 2.1.5 and 3.0.1). Constraints that name other nodes stay."""
     constraints, there = _find_constraints(cib), names_of_nodes(cib)
     for location in constraints.findall("rsc_location"):
-        ours = location.get("rsc") == vm and is_cli_constraint(location.get("id", ""))
-        if ours and node_of(location) in there:
+        node = node_of(location)
+        if node in there and location.get("id") in (preference_id(vm), ban_id(vm, node or "")):
             constraints.remove(location)
 
 
@@ -174,18 +179,26 @@ def _clear_node(cib: etree._Element, vm: str, node: str) -> None:
     constraints = _find_constraints(cib)
     for location in constraints.findall("rsc_location"):
         name = location.get("id")
-        prefers = name == f"cli-prefer-{vm}" and node_of(location) == node
-        if prefers or name == ban_id(vm, node):
+        prefers = name == preference_id(vm) and node_of(location) == node
+        if prefers or _is_ban(location, vm, node):
             constraints.remove(location)
+
+
+def _is_ban(location: etree._Element, vm: str, node: str) -> bool:
+    """Return whether a move to this node lifts the constraint. `crm_resource` goes by the id alone,
+    but a move is sent as a patch, and spares what the site has written under that id."""
+    if location.get("id") != ban_id(vm, node):
+        return False
+    return node_of(location) == node and not is_of_site(location)
 
 
 def _add_preference(cib: etree._Element, vm: str, node: str) -> None:
     """Make the VM prefer a node. The new preference replaces the old one and lifts the ban on its
     node. Other bans stay."""
     constraints = _find_constraints(cib)
-    prefer, ban = f"cli-prefer-{vm}", ban_id(vm, node)
+    prefer = preference_id(vm)
     for location in constraints.findall("rsc_location"):
-        if location.get("id") in (prefer, ban):
+        if location.get("id") == prefer or _is_ban(location, vm, node):
             constraints.remove(location)
     attributes = {"id": prefer, "rsc": vm, "role": "Started", "node": node, "score": "INFINITY"}
     etree.SubElement(constraints, "rsc_location", attributes)

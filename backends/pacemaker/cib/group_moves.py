@@ -10,7 +10,7 @@ from lxml import etree
 
 from backends.model.commands import constraint_commands
 from backends.model.plan import Command
-from backends.pacemaker.cib.locations import node_of
+from backends.pacemaker.cib.locations import is_of_site, node_of
 
 
 def find_group_preferences(root: etree._Element, vms: Collection[str]) -> dict[str, etree._Element]:
@@ -23,7 +23,7 @@ def find_group_preferences(root: etree._Element, vms: Collection[str]) -> dict[s
     if not groups:
         return {}
     locations = root.iterfind("configuration/constraints/rsc_location")
-    by_id = {each.get("id"): each for each in locations}
+    by_id = {each.get("id"): each for each in locations if not is_of_site(each)}
     names = {vm: f"cli-prefer-{group}" for vm, group in groups.items()}
     return {vm: by_id[name] for vm, name in names.items() if name in by_id}
 

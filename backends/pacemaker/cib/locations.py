@@ -14,7 +14,9 @@ from collections.abc import Collection, Iterator, Mapping
 from lxml import etree
 from msgspec import Struct
 
-from backends.model.cluster import Obstacle
+from backends.model.cluster import Constraint, ConstraintKind, Obstacle
+from backends.model.commands.constraint_commands import format_constraint, preference_id
+from backends.model.replace import replace
 from backends.pacemaker.cib.dependencies import PROMOTED
 from backends.pacemaker.config.id_refs import IdIndex
 from backends.pacemaker.config.node_attributes import permanent_attributes
@@ -25,7 +27,7 @@ from backends.pacemaker.xml import primitives, truth
 
 
 def is_cli_constraint(constraint_id: str) -> bool:
-    """Whether `crm_resource --move` or `--ban` created it. The ids of those begin with `cli-`."""
+    """Whether it is named like those of `crm_resource --move` and `--ban`."""
     return constraint_id.startswith(("cli-prefer-", "cli-ban-", "cli-standby-"))
 
 
@@ -47,6 +49,73 @@ def expiry_of(location: etree._Element) -> str | None:
 
 _EVERY_ROLE = (None, "started")
 _COLLECTIVES = ("group", "clone", "master", "bundle")
+
+
+def kind_of(location: etree._Element) -> ConstraintKind:
+    """Return what a location constraint is, by its score, its role and its conditions."""
+    name, resource = location.get("id", ""), location.get("rsc")
+    if resource is None or not is_cli_constraint(name) or not _is_for_one_node(location):
+        return ConstraintKind.CUSTOM
+    if any(_role(each) not in _EVERY_ROLE for each in location.iter("rsc_location", "rule")):
+        return ConstraintKind.CUSTOM
+    score = _find_only_score(location) or 0
+    if name == preference_id(resource):
+        return ConstraintKind.PREFER if score >= INFINITY else ConstraintKind.CUSTOM
+    return ConstraintKind.BAN if score <= -INFINITY else ConstraintKind.CUSTOM
+
+
+def is_of_site(location: etree._Element) -> bool:
+    """Whether it is anything but what a move or a ban leaves behind."""
+    return kind_of(location) is ConstraintKind.CUSTOM
+
+
+def _is_for_one_node(location: etree._Element) -> bool:
+    """Whether it names one node, and has no condition but the end of its lifetime."""
+    rules = location.findall(".//rule")
+    if not rules:
+        return location.get("node") is not None
+    conditions = [*rules[0].iterchildren("*")]
+    if len(rules) > 1 or node_of(location) is None:
+        return False
+    if len(conditions) > 1 and rules[0].get("boolean-op") == "or":
+        return False
+    ends = [each for each in conditions if _is_end_date(each)]
+    names = 0 if location.get("node") else 1
+    return len(ends) <= 1 and len(conditions) == len(ends) + names
+
+
+def _is_end_date(condition: etree._Element) -> bool:
+    is_until = condition.get("operation") in ("lt", "in_range") and condition.get("start") is None
+    return condition.tag == "date_expression" and is_until
+
+
+def _find_only_score(location: etree._Element) -> int | None:
+    """Return the score, unless it comes from a node attribute, or the rules differ in it."""
+    scored = [location] if location.get("node") else location.findall("rule")
+    scores = {_score(each) for each in scored}
+    return scores.pop() if len(scores) == 1 else None
+
+
+def read_constraint(location: etree._Element) -> Constraint:
+    """Return a `cli-` constraint with all that is needed to write it back."""
+    kind = kind_of(location)
+    constraint = Constraint(
+        id=location.get("id", ""),
+        vm=location.get("rsc", ""),
+        node=node_of(location),
+        kind=kind,
+        expires=expiry_of(location) if _is_for_one_node(location) else None,
+        score=_find_only_score(location) if kind is ConstraintKind.CUSTOM else None,
+    )
+    usual = etree.fromstring(format_constraint(constraint))
+    if kind is not ConstraintKind.CUSTOM and _list_parts(usual) == _list_parts(location):
+        return constraint
+    text = etree.tostring(location, with_tail=False).decode()
+    return replace(constraint, xml=re.sub(r">\s+<", "><", text))
+
+
+def _list_parts(location: etree._Element) -> list[object]:
+    return [(each.tag, dict(each.items())) for each in location.iter("*")]
 
 
 def members_of(root: etree._Element) -> dict[str, tuple[str, ...]]:
@@ -77,7 +146,7 @@ def permanent_bans(
     wanted: dict[str, set[str]] = {}
     looked_for: dict[str, set[str]] = {}
     for location in root.iterfind("configuration/constraints/rsc_location"):
-        if is_cli_constraint(location.get("id", "")):
+        if not is_of_site(location):
             continue
         vms = [vm for name in _subjects(root, location) for vm in members.get(name, ())]
         exclusive = location.get("resource-discovery") == "exclusive"
@@ -106,7 +175,7 @@ def favoured_nodes(
     situations = {name: Situation(release, clock=None, node=node) for name, node in nodes.items()}
     scores: dict[str, Counter[str]] = {}
     for location in root.iterfind("configuration/constraints/rsc_location"):
-        if not is_cli_constraint(location.get("id", "")):
+        if is_of_site(location):
             given = dict(_scores(location, configured.tree, situations))
             for vm in {vm for name in _subjects(root, location) for vm in members.get(name, ())}:
                 scores.setdefault(vm, Counter()).update(given)
@@ -182,7 +251,7 @@ def current_obstacles(
         scores = dict(_scores(location, configured.tree, situations))
         for vm in vms:
             wanted.setdefault(vm, set()).update(n for n, score in scores.items() if score >= 0)
-        if not is_cli_constraint(name):
+        if is_of_site(location):
             exclusive = location.get("resource-discovery") == "exclusive"
             for obstacle in _why_not(name, scores, situations, exclusive=exclusive):
                 yield from ((vm, obstacle) for vm in vms)
@@ -204,6 +273,8 @@ class Restriction(Struct, frozen=True):
     preferred: tuple[str, ...]
     promoted: bool
     """Whether it only says where the resource is promoted."""
+    is_of_site: bool = True
+    """Whether it is anything but what a move or a ban leaves behind."""
 
     def restricts(self, needs: Mapping[str, bool]) -> bool:
         """Whether it applies to one of these primitives, each with whether it must be promoted."""
@@ -224,8 +295,31 @@ def read_restrictions(
                 banned = tuple(node for node, score in scores.items() if score <= -INFINITY)
                 preferred = tuple(node for node, score in scores.items() if score >= INFINITY)
                 if banned or preferred:
-                    name = location.get("id", "")
-                    yield Restriction(name, resource, named, banned, preferred, roles == PROMOTED)
+                    name, promoted = location.get("id", ""), roles == PROMOTED
+                    yield Restriction(
+                        name, resource, named, banned, preferred, promoted, is_of_site(location)
+                    )
+
+
+def compare_nodes(
+    configured: ResolvedConfig, vm: str, better: str, worse: str
+) -> Iterator[tuple[str, int, int]]:
+    """Yield the id of each of the site's constraints that gives the VM a higher score on one node
+    than on the other, with both scores."""
+    root, members = configured.root, members_of(configured.root)
+    nodes = {name: node for name, node in configured.nodes.items() if name in (better, worse)}
+    situations = {name: configured.situation(node=node) for name, node in nodes.items()}
+    for location in filter(is_of_site, root.iterfind("configuration/constraints/rsc_location")):
+        if not any(vm in members.get(each, ()) for each in _subjects(root, location)):
+            continue
+        scores = Counter(dict(_scores(location, configured.tree, situations)))
+        for rule in location.iterfind("rule[@score-attribute]"):
+            for name, node in nodes.items():
+                if holds(rule, configured.tree, situations[name]):
+                    value = node.attributes.get(rule.get("score-attribute", ""))
+                    scores[name] = score_of(value) or 0
+        if scores[better] > scores[worse]:
+            yield location.get("id", ""), scores[better], scores[worse]
 
 
 def _why_not(

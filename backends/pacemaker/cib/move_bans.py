@@ -30,7 +30,7 @@ from backends.model.text import all_of
 from backends.pacemaker.cib.dependencies import colocation_pairs, read_ties
 from backends.pacemaker.cib.locations import (
     expiry_of,
-    is_cli_constraint,
+    is_of_site,
     members_of,
     node_of,
     permanent_bans,
@@ -58,7 +58,7 @@ def read_site_preferences(configured: ResolvedConfig) -> dict[str, tuple[SitePre
         groups |= dict.fromkeys(names, names)
     found: dict[str, dict[SitePreference, None]] = {}
     for each in read_restrictions(configured, members, members):
-        if each.promoted or is_cli_constraint(each.id):
+        if each.promoted or not each.is_of_site:
             continue
         nodes = [node for node in each.preferred if node in configured.nodes]
         preferences = dict.fromkeys(SitePreference(each.id, node) for node in nodes)
@@ -71,7 +71,7 @@ def read_site_preferences(configured: ResolvedConfig) -> dict[str, tuple[SitePre
 def _may_have_site_preferences(root: etree._Element) -> bool:
     """Spares most moves the time that it takes to resolve a large configuration."""
     for location in root.iterfind(_LOCATIONS):
-        if is_cli_constraint(location.get("id", "")):
+        if not is_of_site(location):
             continue
         for each in (location, *location.iterfind("rule")):
             if "id-ref" in each.attrib or (score_of(each.get("score")) or 0) >= INFINITY:
@@ -119,6 +119,7 @@ def list_move_bans(root: etree._Element) -> list[etree._Element]:
         if each.get("role") is None
         and each.get("rsc") is not None
         and each.get("id") == ban_id(each.get("rsc", ""), node_of(each) or "")
+        and not is_of_site(each)
     ]
 
 

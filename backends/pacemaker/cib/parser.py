@@ -14,7 +14,7 @@ from hashlib import blake2b
 from lxml import etree
 from msgspec import Struct
 
-from backends.model.cluster import CibVersion, Constraint, ConstraintKind, Operation
+from backends.model.cluster import CibVersion, Constraint, Operation
 from backends.model.errors import BadAnswer, NotPermitted
 from backends.model.record import Record, at_time
 from backends.model.replace import replace
@@ -25,10 +25,9 @@ from backends.pacemaker.agents import KNOWN, Agents
 from backends.pacemaker.cib import op_history
 from backends.pacemaker.cib.dependencies import read_ties
 from backends.pacemaker.cib.locations import (
-    expiry_of,
     is_cli_constraint,
     members_of,
-    node_of,
+    read_constraint,
     unprobed,
 )
 from backends.pacemaker.cib.move_bans import assign_move_bans, list_move_bans
@@ -421,16 +420,8 @@ def _read_constraints(
 def _constraints(root: etree._Element) -> Iterator[Constraint]:
     there = names_of_nodes(root)
     for location in root.iterfind("configuration/constraints/rsc_location"):
-        name, vm = location.get("id", ""), location.get("rsc")
-        if vm is None or not is_cli_constraint(name):
+        if location.get("rsc") is None or not is_cli_constraint(location.get("id", "")):
             continue
-        prefers = name.startswith("cli-prefer-")
-        node = node_of(location)
-        yield Constraint(
-            id=name,
-            vm=vm,
-            node=node,
-            kind=ConstraintKind.PREFER if prefers else ConstraintKind.BAN,
-            expires=expiry_of(location),
-            node_left=node is not None and node not in there,
-        )
+        constraint = read_constraint(location)
+        has_left = constraint.node is not None and constraint.node not in there
+        yield replace(constraint, node_left=True) if has_left else constraint

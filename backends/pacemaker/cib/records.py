@@ -30,7 +30,7 @@ from backends.model.record import (
 )
 from backends.model.replace import replace
 from backends.pacemaker.cib import end_dates
-from backends.pacemaker.cib.locations import expiry_of, node_of
+from backends.pacemaker.cib.locations import is_of_site, read_constraint
 from backends.pacemaker.xml import parse
 
 FORMAT = 4
@@ -150,7 +150,8 @@ def read_displaced(location: etree._Element) -> Displaced:
     text = etree.tostring(location, with_tail=False).decode()
     # On one line, and without double quotes, which pcs and crmsh would have to escape.
     text = re.sub(r">\s+<", "><", text).replace("'", "&apos;").replace('"', "'")
-    return Displaced(text, node_of(location), expiry_of(location))
+    own = read_constraint(location)
+    return Displaced(text, own.node, own.expires, is_of_site(location), own.score)
 
 
 def _parse_settings(pairs: Pairs) -> Iterator[Setting]:

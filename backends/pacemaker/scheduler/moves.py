@@ -23,7 +23,7 @@ from backends.model.shell import TEMPORARY_DIRECTORY
 from backends.pacemaker import xml_repair
 from backends.pacemaker.cib.edits import apply_commands
 from backends.pacemaker.cib.group_moves import find_group_preferences
-from backends.pacemaker.cib.locations import is_cli_constraint
+from backends.pacemaker.cib.locations import is_of_site
 from backends.pacemaker.cib.move_bans import find_rivals, make_ban
 from backends.pacemaker.cib.stickiness import lower_stickiness
 from backends.pacemaker.xml import cib_version, errors_of, flag, parse
@@ -168,14 +168,16 @@ def moves_question(cib: bytes, vms: Sequence[str], kept: Collection[str] = ()) -
 
 
 def without_earlier_moves(cib: bytes, vms: Sequence[str], kept: Collection[str]) -> etree._Element:
-    """The CIB without what a move of these VMs takes out of its way. Raises `BadAnswer`."""
+    """The CIB without what a move of these VMs takes out of its way. Raises `BadAnswer`.
+
+    A custom `cli-prefer` constraint stays, since the move's last write puts it back.
+    """
     root = parse(cib, "cibadmin")
     constraints = root.find("configuration/constraints")
     if constraints is None:
         raise BadAnswer("the CIB has no constraints section")
     for location in constraints.findall("rsc_location"):
-        name = location.get("id", "")
-        if location.get("rsc") in vms and is_cli_constraint(name) and name not in kept:
+        if location.get("rsc") in vms and not (location.get("id") in kept or is_of_site(location)):
             constraints.remove(location)
     for location in {*find_group_preferences(root, vms).values()}:
         constraints.remove(location)

@@ -295,7 +295,7 @@ def constraint_document(constraint: Constraint) -> Document:
     return {
         "id": constraint.id,
         "node": constraint.node,
-        "kind": constraint.kind.value,
+        "kind": constraint.direction.value,
         "expires": constraint.expires,
     }
 

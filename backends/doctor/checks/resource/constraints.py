@@ -15,11 +15,12 @@ from backends.analysis.constraints import (
     clearing_all,
     is_in_force,
     left_over,
+    removing,
     why_on_purpose,
 )
 from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
-from backends.model.cluster import VM, Cluster, ConstraintKind
+from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
 from backends.model.commands import constraint_commands
 from backends.model.findings import Code, Finding, Fix, State, Topic
 from backends.model.impact import HARMLESS, UNPROTECTED
@@ -46,8 +47,7 @@ def _of_leftovers(cluster: Cluster, vm: VM) -> Iterator[Finding]:
         return
     names = ", ".join(constraint.id for constraint in left)
     keeps_some = any(each not in left and not each.node_left for each in vm.constraints)
-    nodes = dict.fromkeys(each.node for each in left if each.node is not None)
-    some = Fix.of(*(constraint_commands.clear_move(vm.id, node) for node in nodes))
+    some = Fix.of(*(removing(vm, each) for each in left))
     is_banned = any(is_in_force(cluster, each) for each in left)
     why = (
         "it is banned from other nodes: if its own node fails, it might not be started again. "
@@ -132,19 +132,19 @@ def _on_purpose(vm: VM, targets: Collection[str]) -> Iterator[Finding]:
             f"no longer prefers {node}; to keep the constraint, rename it and give it a score "
             "below INFINITY",
             vm=vm.id,
-            fixes=tuple(Fix((line,)) for line in _renamed(vm.id, node)),
+            fixes=tuple(Fix((line,)) for line in _renamed(vm, constraint, node)),
             impact=HARMLESS,
         )
 
 
-def _renamed(vm: str, node: str) -> tuple[str, str]:
+def _renamed(vm: VM, constraint: Constraint, node: str) -> tuple[str, str]:
     """The new constraint is created first, so that the VM always has a preferred node."""
     wish = (
-        f'<rsc_location id="{escaped(vm)}-prefers-{escaped(node)}" rsc="{escaped(vm)}" '
+        f'<rsc_location id="{escaped(vm.id)}-prefers-{escaped(node)}" rsc="{escaped(vm.id)}" '
         f'node="{escaped(node)}" score="{_HOME_SCORE}"/>'
     )
     create = ("cibadmin", "--create", "--scope", "constraints", "--xml-text", wish)
-    return shlex.join(create), str(constraint_commands.clear_move(vm, node))
+    return shlex.join(create), str(removing(vm, constraint))
 
 
 CHECK = Check(Topic.RESOURCE, "constraints", judge, in_plan=("leftover constraints", "placement"))

@@ -191,6 +191,9 @@ def _of_restriction(context: CheckContext, restriction: Restriction) -> Finding:
         return replace(finding, state=State.NOT_USED)
     nodes = restriction.banned or restriction.preferred
     clear = Fix(tuple(str(constraint_commands.clear_move(resource, node)) for node in nodes))
+    ids = {constraint_commands.ban_id(resource, node) for node in restriction.banned}
+    if len(nodes) > 1 or name not in (ids or {constraint_commands.preference_id(resource)}):
+        clear = Fix((str(constraint_commands.delete_constraint(name)),))
     return replace(
         finding, why=with_reason("a move or a ban left it behind", why), fixes=(_MAY_MOVE, clear)
     )

@@ -37,7 +37,8 @@ def list_removable(intent: RescueIntent, cluster: Cluster) -> tuple[Constraint, 
     vm = require_vm(cluster, intent.vm)
 
     def is_cause(each: Constraint) -> bool:
-        return each.kind is ConstraintKind.PREFER or each.node == intent.source
+        is_from_source = each.kind is ConstraintKind.BAN and each.node == intent.source
+        return each.kind is ConstraintKind.PREFER or is_from_source
 
     of_group = tuple(filter(is_cause, vm.group_constraints))
     if intent.keep or is_wanted_elsewhere(vm, intent.target):

@@ -8,7 +8,7 @@ from __future__ import annotations
 import math
 from datetime import UTC, datetime
 
-from backends.analysis.constraints import is_in_force, parse_expiry
+from backends.analysis.constraints import find_displaceable, is_in_force, parse_expiry
 from backends.model.change import Change, ChangeKind, ChangeStep, ExpectedState
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
 from backends.model.commands import constraint_commands, edit_marks
@@ -16,10 +16,15 @@ from backends.model.replace import replace
 from backends.operations.workflows.change.request import Request
 from backends.operations.workflows.change.vms import why_unmanaged
 
-_SET = {ConstraintKind.BAN: ExpectedState.AWAY, ConstraintKind.PREFER: ExpectedState.PREFERRED}
+_SET = {
+    ConstraintKind.BAN: ExpectedState.AWAY,
+    ConstraintKind.PREFER: ExpectedState.PREFERRED,
+    ConstraintKind.CUSTOM: ExpectedState.SCORED,
+}
 _LIFTED = {
     ConstraintKind.BAN: ExpectedState.ALLOWED,
     ConstraintKind.PREFER: ExpectedState.NOT_PREFERRED,
+    ConstraintKind.CUSTOM: ExpectedState.NOT_SCORED,
 }
 _REPEATED_WITHIN_S = 600
 """A command that is repeated this much later still means the same expiry."""
@@ -55,14 +60,21 @@ def _plan_ban(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Ch
     old = _find_constraints(vm, ConstraintKind.BAN, node)
     new = Constraint(constraint_commands.ban_id(vm.id, node), vm.id, node, ConstraintKind.BAN)
     is_of_move = any(each.node == node for each in vm.move_bans)
-    if is_of_move or any(is_in_force(cluster, each) for each in old):
-        # Only the lifetime changes. Between two bans, the VM could return.
+    undo = (_step_to_lift(new),) if is_of_move else ()
+    # What the site has written under this id is lost with it, so an undo writes that back.
+    other = next((each for each in vm.constraints if each.id == new.id and each not in old), None)
+    if other is not None:
+        undo = (_step_to_overwrite(other),)
+    elif in_force := [each for each in old if is_in_force(cluster, each)]:
+        new = replace(new, id=in_force[0].id)
+    if is_of_move or other or any(is_in_force(cluster, each) for each in old):
+        # It is replaced in one write. Between two bans, the VM could return.
         end = None if lifetime_s is None else _format_expiry(cluster.taken_at + lifetime_s)
         renewal = _step_to_overwrite(replace(new, expires=end))
         return Change(
             ChangeKind.BAN,
             (renewal,),
-            (_step_to_lift(new),) if is_of_move else (),
+            undo,
             vm.id,
             vm.node or "",
             lifetime_s=lifetime_s,
@@ -78,13 +90,12 @@ def _plan_ban(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Ch
 def _plan_preference(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Change | str:
     """Plan a `cli-prefer` constraint for the VM and node. It replaces the VM's earlier
     `cli-prefer`, and its ban from that node."""
-    old = (
-        *_find_constraints(vm, ConstraintKind.PREFER),
-        *_find_constraints(vm, ConstraintKind.BAN, node),
-    )
+    old = (*filter(None, [find_displaceable(vm)]), *_find_constraints(vm, ConstraintKind.BAN, node))
     replaced = tuple(each for each in old if is_in_force(cluster, each))
     end = None if lifetime_s is None else _format_expiry(cluster.taken_at + lifetime_s)
-    new = Constraint(f"cli-prefer-{vm.id}", vm.id, node, ConstraintKind.PREFER, end)
+    new = Constraint(
+        constraint_commands.preference_id(vm.id), vm.id, node, ConstraintKind.PREFER, end
+    )
     # `crm_resource --move` would also delete a ban that a colleague has set since the plan.
     steps = (*map(_step_to_lift, old), _step_to_set(new))
     if any(each.id == new.id for each in replaced):
@@ -107,12 +118,12 @@ def _plan_preference(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None
 
 def _plan_undo(replaced: tuple[Constraint, ...], new: Constraint) -> tuple[ChangeStep, ...]:
     """Return the steps that remove a new `cli-prefer` constraint, and restore the constraints that
-    it `replaced`. There are none if it only changed a lifetime, or replaced a rule."""
+    it `replaced`. There are none if it only changed a lifetime."""
     others = [_step_to_set(each) for each in replaced if each.id != new.id]
     earlier = next((each for each in replaced if each.id == new.id), None)
     if earlier is None:
         return (_step_to_lift(new), *others)
-    if earlier.node in (None, new.node):
+    if earlier.kind is new.kind and earlier.node in (None, new.node):
         return ()
     return (_step_to_overwrite(earlier), *others)
 
@@ -130,17 +141,18 @@ def plan_lift(request: Request) -> Change | str:
     omitted if there is only one such constraint."""
     cluster, vm, kind, node = request.cluster, request.vm, request.kind, request.node
     is_ban = kind is ChangeKind.LIFT_BAN
-    found = _find_constraints(vm, ConstraintKind.BAN if is_ban else ConstraintKind.PREFER, node)
+    direction = ConstraintKind.BAN if is_ban else ConstraintKind.PREFER
+    found = [c for c in vm.constraints if c.direction is direction and node in (None, c.node)]
     if not found:
         has_not = "is not banned from" if is_ban else "does not prefer"
         return f"{vm.id} {has_not} {node or 'any node'}"
-    lifted = found[0]
-    if len(found) > 1 or lifted.node is None:
-        return f"specify the node: `vmferry {lifted.kind} {vm.id} NODE --lift`"
-    undo = (_step_to_set(lifted),) if is_in_force(cluster, lifted) else ()
-    return Change(
-        kind, (_step_to_lift(lifted),), undo, vm.id, vm.node or "", undo_until=parse_expiry(lifted)
-    )
+    nodes = {each.node for each in found}
+    if len(nodes) > 1 or None in nodes:
+        return f"specify the node: `vmferry {direction} {vm.id} NODE --lift`"
+    undo = tuple(_step_to_set(each) for each in found if is_in_force(cluster, each))
+    until = min(filter(None, map(parse_expiry, found)), default=None)
+    steps = tuple(map(_step_to_lift, found))
+    return Change(kind, steps, undo, vm.id, vm.node or "", undo_until=until)
 
 
 def plan_again(
@@ -151,13 +163,13 @@ def plan_again(
     # The change of a group's constraint is followed on one of its VMs.
     vm = next((each for each in cluster.vms if removed.vm in (each.id, each.group)), None)
     end = parse_expiry(removed)
-    if vm is None or removed.node is None or not is_in_force(cluster, removed):
+    if vm is None or not (removed.node or removed.xml) or not is_in_force(cluster, removed):
         return None
     constraints = (*vm.constraints, *vm.group_constraints)
     present = next((each for each in constraints if each.id == removed.id), None)
     if present == removed or present not in (None, replaced):
         return None
-    kind = ChangeKind.BAN if removed.kind is ConstraintKind.BAN else ChangeKind.PREFER
+    kind = ChangeKind.BAN if removed.direction is ConstraintKind.BAN else ChangeKind.PREFER
     left_s = None if end is None else end - cluster.taken_at
     step = _step_to_set(removed) if present is None else _step_to_overwrite(removed)
     return Change(kind, (step,), (_step_to_lift(removed),), vm.id, vm.node or "", lifetime_s=left_s)

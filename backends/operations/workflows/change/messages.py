@@ -26,6 +26,8 @@ _UNTIL: dict[str, str] = {
     ExpectedState.AWAY: "is banned from {0} and is not running there",
     ExpectedState.PREFERRED: "prefers {0}",
     ExpectedState.NOT_PREFERRED: "no longer prefers {0}",
+    ExpectedState.SCORED: "has its constraint again",
+    ExpectedState.NOT_SCORED: "no longer has that constraint",
     ExpectedState.ALLOWED: "may run on {0} again",
 }
 """Where "is" and the word of the journal would not say it."""

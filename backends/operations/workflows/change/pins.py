@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import asynccontextmanager, suppress
 
+from backends.analysis.constraints import find_displaceable
 from backends.analysis.health.lifting import advise_on_move_constraint
 from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
@@ -155,18 +156,14 @@ def list_pinnable(cluster: Cluster, names: Iterable[str]) -> list[VM]:
     """Return those of these VMs that can get a temporary `cli-prefer` constraint: they run, and
     have none that it would overwrite."""
     vms = filter(None, map(cluster.vm, names))
-    return [vm for vm in vms if vm.node is not None and _find_preference(vm) is None]
-
-
-def _find_preference(vm: VM) -> Constraint | None:
-    """Return the VM's `cli-prefer` location constraint, if it has one."""
-    return next((each for each in vm.constraints if each.kind is ConstraintKind.PREFER), None)
+    return [vm for vm in vms if vm.node is not None and find_displaceable(vm) is None]
 
 
 def has_pin(vm: VM | None, node: str) -> bool:
     """Return whether the VM has a `cli-prefer` constraint for this node that does not expire."""
-    preference = _find_preference(vm) if vm else None
-    return preference is not None and preference.node == node and preference.expires is None
+    own = find_displaceable(vm) if vm else None
+    pin = (ConstraintKind.PREFER, node, None)
+    return own is not None and (own.kind, own.node, own.expires) == pin
 
 
 def _stays(vm: VM, actions: Sequence[Action]) -> bool:

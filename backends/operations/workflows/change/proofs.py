@@ -137,6 +137,12 @@ def _is_allowed(vm: VM, node: str) -> bool:
     return not _is_banned(vm, node) and all(ban.node != node for ban in vm.move_bans)
 
 
+def _is_scored(vm: VM, node: str) -> bool:
+    """Return whether the VM has a custom constraint for this node, or one that names no node."""
+    custom = (each for each in vm.constraints if each.kind is ConstraintKind.CUSTOM)
+    return any(each.node in (node, None) for each in custom)
+
+
 def _is_at_home(vm: VM, node: str) -> bool:
     """Return whether the VM or its group prefers this node, and the VM runs on no other."""
     is_preferred = is_preferred_on(vm, node) or is_preferred_on(as_group(vm), node)
@@ -148,6 +154,8 @@ _AT_A_NODE: Mapping[str, Callable[[VM, str], bool]] = {
     ExpectedState.PREFERRED: _is_at_home,
     ExpectedState.NOT_PREFERRED: lambda vm, node: not is_preferred_on(vm, node),
     ExpectedState.ALLOWED: _is_allowed,
+    ExpectedState.SCORED: _is_scored,
+    ExpectedState.NOT_SCORED: lambda vm, node: not _is_scored(vm, node),
 }
 _OF_A_VM: Mapping[str, Callable[[VM], bool]] = {
     ExpectedState.RUNNING: _is_running,

@@ -67,7 +67,7 @@ def is_already_so(request: Request) -> bool:
         return _has_constraint(request, *_SET[kind])
     if kind in _LIFTED:
         constraints = (*request.vm.constraints, *request.vm.group_constraints)
-        nodes = [each.node for each in constraints if each.kind is _LIFTED[kind]]
+        nodes = [each.node for each in constraints if each.direction is _LIFTED[kind]]
         if request.node:
             return request.node not in nodes
         return not nodes

@@ -11,6 +11,7 @@ from backends.analysis.constraints import (
     clearing_all,
     clearing_only,
     clearing_own,
+    describe_custom,
     find_owner,
     find_preference,
     lifting_move_bans,
@@ -331,7 +332,10 @@ def _describe_constraints(context: Context, constraints: Sequence[Constraint]) -
         where = f" {each.node}" if each.node else ""
         until = f", until {each.expires}" if each.expires else ""
         at = f", set at {moment_text(times[each.id], cluster.taken_at)}" if each.id in times else ""
-        yield Remark(f"{each.id}: {each.kind.value}{where}{until}{at}")
+        what = f"{each.kind.value}{where}"
+        if each.kind is ConstraintKind.CUSTOM:
+            what = describe_custom(each)
+        yield Remark(f"{each.id}: {what}{until}{at}")
 
 
 def _warn_of_deliberate(vm: VM) -> Iterator[str]:

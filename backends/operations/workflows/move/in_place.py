@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from msgspec import Struct
 
+from backends.analysis.constraints import find_displaceable
 from backends.analysis.health.lifting import advise_on_constraint
 from backends.analysis.moves.outcome import is_preferred_on
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind, VMState
@@ -73,7 +74,7 @@ def _plan_preference(cluster: Cluster, vm: VM, node: str) -> list[Command]:
     if is_preferred_on(vm, node):
         return []
     for each in vm.constraints:
-        if each.kind is ConstraintKind.PREFER or each.node == node:
+        if each == find_displaceable(vm) or (each.kind, each.node) == (ConstraintKind.BAN, node):
             what = f"{each.id} conflicts with making {vm.id} prefer {node}"
             raise Refused(what, fix=f"`{advise_on_constraint(cluster, each)}` removes it")
     preference = Constraint(f"cli-prefer-{vm.id}", vm.id, node, ConstraintKind.PREFER)

@@ -9,7 +9,8 @@ from itertools import groupby
 
 from msgspec import Struct, field
 
-from backends.analysis.constraints import describe
+from backends.aio.threads import run_in_thread
+from backends.analysis.constraints import describe, format_score
 from backends.analysis.moves.batches import move_commands
 from backends.analysis.moves.pace import Pace
 from backends.analysis.moves.queue import ItemState, Move, confirmed
@@ -17,7 +18,10 @@ from backends.analysis.moves.verdict import count_pending, how_to_keep, make_pla
 from backends.analysis.states import standing_text
 from backends.journal.intents import MoveIntent
 from backends.model.audit import PlannedMoves
-from backends.model.cluster import VM, Cluster
+from backends.model.cluster import VM, Cluster, Constraint
+from backends.model.commands.constraint_commands import add_constraint
+from backends.model.commands.edit_marks import permanent
+from backends.model.explanation import INFINITY
 from backends.model.overview import Editable, Fate, PlanEdits, Row
 from backends.model.plan import Action, Command, Plan, Verdict, VerdictKind
 from backends.model.replace import replace
@@ -41,9 +45,12 @@ from backends.operations.planning.spec import OperationSpec, Order
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
 from backends.operations.states import require_vm
+from backends.operations.workflows.change.pins import has_pin
 from backends.operations.workflows.move.in_place import InPlace, set_in_place
 from backends.operations.workflows.move.queue import MoveQueue
 from backends.operations.workflows.move.run import complete_migration
+from backends.pacemaker.cib.locations import compare_nodes
+from backends.pacemaker.cib.shared import read_shared
 
 
 class MoveOptions(Struct, frozen=True):
@@ -57,8 +64,8 @@ class MoveOptions(Struct, frozen=True):
     """Remove the constraint even of a VM that Pacemaker would then move away again."""
     undoes: float | None = None
     """When the action began that these moves undo."""
-    going_home: frozenset[str] = frozenset()
-    """The VMs that are to prefer their targets again, as they did before the undone action."""
+    going_home: Mapping[str, Constraint] = {}
+    """By VM, the preference for its target that it had before the undone action, and gets back."""
     returning: Mapping[str, str] = {}
     """The VMs that keep their constraints because they would not stay otherwise, each with the node
     where it would go. `propose_moves` finds them."""
@@ -214,6 +221,9 @@ async def _draft_and_complete(blank: MoveProposal, verdicts: Sequence[Verdict]) 
     )
     proposal = await complete(_draft(blank, verdicts, replace(pace, alone=pace.alone | tied)))
     cluster = context.backend.cluster
+    if any(verdict.returns_to for verdict in verdicts) or options.returning:
+        causes = await _explain_returns(context, verdicts, options)
+        proposal = replace(proposal, briefing=proposal.briefing.plus(warnings=causes))
     steps: list[str] = []
     if not proposal.refusal:
         steps += proposal.briefing.steps
@@ -222,6 +232,27 @@ async def _draft_and_complete(blank: MoveProposal, verdicts: Sequence[Verdict]) 
             steps += make_plan(cluster, verdict, keep=options.keeps(verdict.vms[0])).steps
     briefing = replace(proposal.briefing, steps=tuple(steps))
     return replace(proposal, label=_choose_label(proposal), briefing=briefing)
+
+
+async def _explain_returns(
+    context: Context, verdicts: Sequence[Verdict], options: MoveOptions
+) -> list[str]:
+    """Name the site's constraints that would draw these VMs away from their targets again."""
+    cib = await context.backend.configuration()
+
+    def explain() -> Iterator[str]:
+        configured = read_shared(cib).resolve()
+        for verdict in verdicts:
+            for vm in verdict.vms:
+                home = options.returning.get(vm) or verdict.returns_to or verdict.node
+                for name, there, here in compare_nodes(configured, vm, home, verdict.node):
+                    if there < INFINITY:  # The verdict names the others.
+                        yield (
+                            f"{name} gives {vm} the score {there} on {home}, "
+                            f"and {format_score(here)} on {verdict.node}"
+                        )
+
+    return await run_in_thread(list, explain())
 
 
 def _after_pending(
@@ -321,13 +352,20 @@ def _add_commands(
         effects.append(Remark(f"This restores the preference of {some_of(homes)}."))
     # The VMs of one group share its preference.
     briefing = draft.briefing.plus(effects=effects, warnings=dict.fromkeys(warnings))
-    commands = (*preparations, *moves)
+    rewrites = list_rewrites(each for vm, each in options.going_home.items() if vm in targets)
+    commands = (*preparations, *moves, *rewrites)
     return replace(
         draft,
         work=replace(draft.work, commands=commands, audited=PlannedMoves(targets, moves)),
         migrations=replace(draft.migrations, protected=protected),
         briefing=replace(briefing, steps=tuple(command.purpose for command in preparations)),
     )
+
+
+def list_rewrites(preferences: Iterable[Constraint]) -> list[Command]:
+    """Return the edits that write these preferences back, where they differ from the constraint of
+    a move to their node."""
+    return [permanent(add_constraint(each)) for each in preferences if each.xml]
 
 
 def _warn_of_kept(vms: Sequence[str]) -> str:
@@ -450,6 +488,14 @@ async def _take_turn(
     await set_in_place(run, proposal.plan.in_place)
     await queue.run(run, moves)
     done = [item.move for item in queue.state.having(ItemState.DONE) if item.move in moves]
+    homes = [each for move in done if (each := proposal.plan.going_home.get(move.vm))]
+
+    def list_due(cluster: Cluster) -> list[Command]:
+        """Return the rewrites for the VMs that still have the constraints of their moves."""
+        return list_rewrites(c for c in homes if has_pin(cluster.vm(c.vm), c.node or ""))
+
+    if list_due(run.cluster):
+        await run.change(list_due, Stage.CLEARING)
     if kept := [move for move in done if move.vm in proposal.plan.returning]:
         run.say(Stage.DONE, _describe_kept(kept))
     queue.report_skipped(moves, run.report)

@@ -283,6 +283,8 @@ def plan_start_on(cluster: Cluster, vm: str, node: str, undo: Sequence[ChangeSte
     known = cluster.vm(vm)
     if known and (list_preferences(cluster, known) or find_ban(cluster, known, node)):
         return Change(ChangeKind.START, tuple(undo), vm=vm)
+    if known and not all(map(constraint_commands.is_as_usual, known.constraints)):
+        return Change(ChangeKind.START, tuple(undo), vm=vm)  # The steps below could delete one.
     steps = (
         ChangeStep(constraint_commands.move_together({vm: node}), ExpectedState.STOPPED),
         *undo,
