@@ -63,7 +63,7 @@ def of_vm(cluster: Cluster, vm: VM, scores: Mapping[str, int] | None) -> Placeme
         return PlacementReasons(
             vm.id, f"{vm.id} is not running", (*rules, *_nowhere(places)), places
         )
-    guest = presence(cluster, vm)
+    guest = Presence.MISSING if vm.missing else presence(cluster, vm)
     if (words := _NOT_SIMPLY_RUNNING.get(guest)) is not None:
         text = words.format(vm=vm.id, node=vm.node, state=state_text(vm), nodes=all_of(vm.nodes))
         return PlacementReasons(vm.id, text, rules, places)

@@ -20,6 +20,8 @@ SILENT = frozenset({NodeState.UNCLEAN, NodeState.OFFLINE})
 """The states of nodes that say nothing."""
 
 SLOW_START_S = 10.0
+NOTICED_WITHIN_S = 60.0
+"""With a longer monitor interval, Pacemaker is not about to restart a guest that has ended."""
 
 _VM_WORDS = {VMState.FAILED: "has failed", VMState.UNKNOWN: "is in an unknown state"}
 
@@ -36,6 +38,7 @@ class Presence(StrEnum):
     LOST = "lost with its node"
     """It counts as down, but may still run there until the node has been fenced."""
     MISSING = "not found by libvirt"
+    """Pacemaker is about to notice that, or libvirt's answer is a moment old."""
     UNKNOWN = "not known"
 
     @property
@@ -66,7 +69,7 @@ def presence(cluster: Cluster, vm: VM) -> Presence:
     if vm.state is VMState.STARTING and (_is_recovering(cluster, vm) or is_slow_start(cluster, vm)):
         return Presence.CHANGING if vm.runs_during_start else Presence.DOWN
     if vm.missing:
-        return Presence.MISSING
+        return Presence.DOWN if is_left_down(vm, cluster) else Presence.MISSING
     if vm.state is VMState.RUNNING and len(vm.nodes) > 1 and len(places(vm)) > 1:
         return Presence.RUNS if cluster.migration(vm.id) else Presence.TWICE
     if (known := _PRESENCES.get(vm.state)) is not None:
@@ -179,6 +182,19 @@ def has_vanished(vm: VM) -> bool:
     """Whether libvirt shows that the guest has ended, although Pacemaker counts the VM as
     active."""
     return vm.missing and not locate_guest(vm)
+
+
+def is_left_down(vm: VM, cluster: Cluster | None = None) -> bool:
+    """Whether its guest should run but has ended, and Pacemaker is not about to restart it."""
+    if not has_vanished(vm) or vm.found_on or vm.is_disabled:
+        return False
+    if vm.own_maintenance == HELD or failed_migration(vm) is not None:
+        return False  # An operation is at work on it, or the guest may be on the other node.
+    node = cluster.node(vm.node or "") if cluster else None
+    if immovable_text(vm) or (cluster and cluster.maintenance) or (node and node.maintenance):
+        return True
+    interval_s = vm.settings.monitor_interval_s
+    return not vm.failed and (interval_s is None or interval_s > NOTICED_WITHIN_S)
 
 
 def is_down(vm: VM) -> bool:

@@ -16,6 +16,7 @@ import msgspec
 from msgspec import Struct
 
 from backends.model.cluster_shell import ClusterShell
+from backends.model.concealment import conceal
 from backends.model.daemons import Daemons
 from backends.model.errors import Refused
 from backends.model.migration import DirtyCount
@@ -211,6 +212,9 @@ class Obstacle(msgspec.Struct, frozen=True):
     """Whether it follows from the site's location constraints."""
     is_preference: bool = False
     """Whether it holds only while a node that the VM prefers can run it. A move overcomes it."""
+    condition: str = ""
+    """What keeps it away only for now, such as `pingd is 0 on alpha`: the time, or a transient
+    attribute of the node. Empty for a lasting obstacle."""
 
 
 class SitePreference(msgspec.Struct, frozen=True):
@@ -370,7 +374,7 @@ class VM(msgspec.Struct, frozen=True):
     stickiness: int | None = None
     """Its `resource-stickiness`; in a group, that of all members."""
     is_stuck: bool = False
-    """Whether a move has to lower its stickiness, which is INFINITY."""
+    """Whether a move has to lower its stickiness, which is or may be INFINITY."""
     site_preferences: tuple[SitePreference, ...] = ()
     """A move to another node has to ban it from these nodes."""
     move_bans: tuple[Constraint, ...] = ()
@@ -657,6 +661,7 @@ class Author(Struct, frozen=True):
         # Pacemaker 3.0 also records the user as the client.
         tool = self.client if self.client != self.user else ""
         by = " with ".join(word for word in (self.user, tool) if word)
+        by = conceal(by)  # A client can send any text as its user.
         return f"{by or 'somebody'}{f' on {self.origin}' if self.origin else ''}"
 
 

@@ -52,6 +52,8 @@ class VMSettings(Struct, frozen=True):
     """Whether its `on-fail=block` is only that of an operation of vmferry."""
     parameters_checksum: int = 0
     """Changes with the parameters of the resource, but not with those of its operations."""
+    monitor_interval_s: float | None = 10.0
+    """How often Pacemaker checks that its guest runs; `None` without an enabled monitor."""
 
     @property
     def options_of_virsh(self) -> str:

@@ -27,7 +27,6 @@ from backends.model.replace import replace
 from backends.pacemaker.agents import KNOWN, Agents
 from backends.pacemaker.cib.parser import Cib, VMResource
 from backends.pacemaker.cib.resources import with_state
-from backends.pacemaker.config.nvpairs import INFINITY
 from backends.pacemaker.status import Resource, Status
 
 _ROLES = {
@@ -354,8 +353,8 @@ def _build_vm(
         locked_to=resource.locked_to if resource is not None else None,
         migration_speed_bytes_per_s=vm.migration_speed_bytes_per_s,
         history=history,
-        stickiness=vm.stickiness,
-        is_stuck=vm.group is None and vm.stickiness >= INFINITY,
+        stickiness=vm.stickiness.total,
+        is_stuck=vm.stickiness.is_stuck,
         site_preferences=cib.obstacles.site_preferences.get(vm.id, ()),
         move_bans=tuple(ban for ban in cib.move_bans if ban.vm == vm.id),
         obstacles=(
@@ -396,10 +395,11 @@ def _find_stickiness_obstacles(
 ) -> Iterator[Obstacle]:
     """A stickiness of INFINITY keeps a group on its node: a preference has the same score, and
     cannot outweigh it. That of a single VM is lowered by its move."""
-    if node is not None and vm.group is not None and vm.stickiness >= INFINITY:
+    if node is not None and vm.stickiness.is_group_stuck:
+        verb = "may be" if vm.stickiness.total is None else "is"
         why = (
-            f"the resource-stickiness of {vm.group} is INFINITY, which no preference outweighs: "
-            f"set a lower one, or put {node} into standby"
+            f"the resource-stickiness of {vm.group} {verb} INFINITY, which no preference "
+            f"outweighs: set a lower one, or put {node} into standby"
         )
         yield from (Obstacle(other, why) for other in states if other != node)
 
@@ -422,7 +422,7 @@ def _judge_live_migration(vm: VMResource) -> LiveMigration:
         )
     if vm.allow_migrate:
         return LiveMigration(True)
-    return LiveMigration(False, f"allow-migrate is {vm.allow_migrate_said or 'not set'}")
+    return LiveMigration(False, f"allow-migrate is {vm.allow_migrate_said}")
 
 
 def _judge_state(

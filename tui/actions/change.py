@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import NamedTuple
 
+from backends.analysis.states import has_vanished
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused, Unknown
@@ -51,6 +52,9 @@ def _plan(
 def _meant(cluster: Cluster, chosen: Selection, spec: ActionSpec, kinds: Kinds) -> Change | str:
     """Return the first change that is possible for this selection, or why none is."""
     planned: Change | str = NO_NODE if spec.about is Scope.NODE else NO_VM
+    vms = filter(None, map(cluster.vm, spec.names(chosen)))
+    if ChangeKind.START in kinds and any(map(has_vanished, vms)):
+        kinds = (ChangeKind.START,)  # Its VM could be stopped too, but the guest is off already.
     for kind in kinds:
         for name in spec.names(chosen):
             if isinstance(planned := _plan(cluster, kind, name), Change):
@@ -221,7 +225,7 @@ class ChangeAction:
         backend, names = self._runner.backend, self._spec.names(chosen)
         firsts = (_meant(backend.cluster, chosen, self._spec, (kind,)) for kind in self._kinds)
         kinds = [each.kind for each in firsts if isinstance(each, Change)]
-        kinds = kinds if names[1:] else kinds[:1]
+        kinds = kinds if names[1:] else [planned.kind]
         variants, start = (
             _list_variants(kinds),
             partial(start_and_unmark, self._runner, self._board, names),

@@ -15,7 +15,7 @@ from backends.analysis.health.problems import Grade, Health, Problem
 from backends.analysis.health.sightings import sighting_text
 from backends.analysis.moves.forecast import ForecastKind
 from backends.analysis.moves.mobility import Mobility, MobilityKind
-from backends.analysis.states import is_down, is_guarded_after_migration
+from backends.analysis.states import is_down, is_guarded_after_migration, is_left_down
 from backends.model.cluster import VM, NodeState, VMState
 from backends.model.findings import State
 from backends.model.plan import Verdict, VerdictKind
@@ -181,7 +181,7 @@ def state_mark(vm: VM) -> Mark:
         return Mark(DOWN.glyph, sighting_text(vm), Tone.BAD)
     if is_guarded_after_migration(vm):
         return GUARDED
-    return DOWN if is_down(vm) else VM_MARKS[vm.state]
+    return DOWN if is_down(vm) or is_left_down(vm) else VM_MARKS[vm.state]
 
 
 def last_known(mark: Mark) -> Mark:

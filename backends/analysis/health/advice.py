@@ -53,9 +53,11 @@ def judge_mobility(vm: str, mobility: Mobility, fault: str = "") -> Problem | No
 
 
 def lead_with_mobility(causes: Sequence[Problem], vm: str, mobility: Mobility) -> list[Problem]:
-    """Put first why the VM cannot migrate live, unless it has an error, which matters more."""
+    """Put first why the VM cannot migrate live, unless it has an error or has lost its failover,
+    which matters more."""
     problem = judge_mobility(vm, mobility)
-    if problem is None or any(cause.grade is Grade.ERROR for cause in causes):
+    is_confined = any(c.kind is ProblemKind.CONSTRAINT and c.meaning for c in causes)
+    if problem is None or is_confined or any(cause.grade is Grade.ERROR for cause in causes):
         return list(causes)
     command = shlex.join(("vmferry", "doctor", "--vm", vm))
     step = Suggestion("see what prevents a live migration", command, key="v")

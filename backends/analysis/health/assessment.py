@@ -27,10 +27,12 @@ from backends.analysis.health.causes import (
     is_halted,
     steps_for_failure,
     why_down,
+    why_left_down,
     why_lost,
     why_offline,
     why_starting,
 )
+from backends.analysis.health.failover import confined_by_rules
 from backends.analysis.health.holds import judge_holds
 from backends.analysis.health.holdups import (
     advise_lowering_votes,
@@ -137,7 +139,12 @@ class HealthAssessor:
             problems = chain.from_iterable(self._resources(cluster, vms, known, faults))
             self._of_resources = (
                 known,
-                (*problems, *confined_by_bans(cluster, vms), *_of_unidentified(cluster)),
+                (
+                    *problems,
+                    *confined_by_bans(cluster, vms),
+                    *confined_by_rules(cluster, vms),
+                    *_of_unidentified(cluster),
+                ),
             )
         found = list(self._all(cluster, known, faults))
         power = observe_power(cluster, self._health.power)
@@ -414,6 +421,8 @@ def _outage(
         cause = why_lost(cluster, vm.node or "")
     elif vm.state is VMState.STARTING:
         cause = why_starting(vm, waits_for_lease=vm.id in known.lease_waits)
+    elif vm.missing:
+        cause = why_left_down(cluster, vm, failures, known.errors)
     else:
         cause = why_down(cluster, vm, failures, known.errors)
     since = known.down_since.get(vm.id)

@@ -30,7 +30,7 @@ from backends.model.cluster import (
 )
 from backends.model.cluster_shell import in_shell
 from backends.model.failures import OperationError, cite
-from backends.model.text import all_of, with_reason
+from backends.model.text import all_of, span_text, with_reason
 
 QUORUM = "quorum"
 """The fault of everything that follows from a lost quorum."""
@@ -154,6 +154,37 @@ def why_down(cluster: Cluster, vm: VM, failures: Sequence[Failure], errors: Erro
     if failures:
         return _explain_failures(cluster, vm, failures[-1:], errors)
     return Cause("down")
+
+
+def why_left_down(cluster: Cluster, vm: VM, failures: Sequence[Failure], errors: Errors) -> Cause:
+    """Explain why Pacemaker does not restart a guest that has ended."""
+    name, node = shlex.quote(vm.id), cluster.node(vm.node or "")
+    interval_s = vm.settings.monitor_interval_s
+    start = Suggestion("start it", f"vmferry start {name}", "P")
+    end = "end the maintenance mode"
+    if cluster.maintenance:
+        why = "the cluster is in maintenance mode"
+        step = Suggestion(end, "vmferry maintenance cluster --end")
+    elif node is not None and node.maintenance:
+        why = f"{node.name} is in maintenance mode"
+        step = Suggestion(end, f"vmferry maintenance {shlex.quote(node.name)} --end")
+    elif vm.maintenance:
+        why = "it is in maintenance mode"
+        step = Suggestion(end, f"vmferry maintenance {name} --end", "H")
+    elif vm.state is VMState.BLOCKED and vm.own_managed is None:
+        why = "it is blocked" + (f" since {failure_text(failures[-1], errors)}" if failures else "")
+        step = Suggestion("clean up its failures", f"vmferry cleanup {name}", "C")
+    elif not vm.managed:
+        why, step = "it is unmanaged", Suggestion("manage it again", f"vmferry manage {name}")
+    elif interval_s is None:
+        why, step = "it has no enabled monitor", start
+    else:
+        why, step = f"its monitor runs only every {span_text(interval_s)}", start
+    steps: tuple[Suggestion, ...] = (step,)
+    if step is not start and interval_s is None and not vm.failed:
+        steps = (step, Suggestion("then start it, since it has no monitor", start.command))
+    gone = f"libvirt cannot find its guest on {vm.node}"
+    return Cause(f"VM {vm.id}", f"{gone}, and Pacemaker has not restarted it because {why}", steps)
 
 
 def why_no_host(cluster: Cluster, vm: VM, errors: Errors) -> Cause | None:
@@ -296,6 +327,8 @@ def down_no_later_than(cluster: Cluster, vm: VM) -> float | None:
     last."""
     if vm.state is VMState.STARTING:
         return next((op.at for op in vm.history if op.task == "start" and op.pending), None)
+    if vm.missing:
+        return None  # Nobody has recorded when its guest ended.
     if vm.node is not None:
         return next((each.at for each in failed_fencings(cluster, vm.node)), None)
     stops = [op.at for op in vm.history if op.task == "stop" and op.at]

@@ -262,7 +262,9 @@ def _describe_lowered_stickiness(cluster: Cluster, vms: Sequence[str]) -> Iterat
     """Yield a note for each VM that can move only with a lower stickiness."""
     for vm in map(cluster.vm, vms):
         if vm is not None and vm.is_stuck:
-            yield f"the resource-stickiness of {vm.id} is INFINITY; the move lowers it temporarily"
+            verb = "may be" if vm.stickiness is None else "is"
+            how = "the move lowers it temporarily"
+            yield f"the resource-stickiness of {vm.id} {verb} INFINITY; {how}"
 
 
 def _describe_overruled(cluster: Cluster, vms: Sequence[str], node: str) -> Iterator[str]:
@@ -326,7 +328,7 @@ def _why_not_there(
     if all(each.needs for each in obstacles):
         keeps = explain_ties(cluster, moved or [vm], vm, node) or keeps
     if not keeps:
-        keeps = _describe_awaited_fencing(cluster) or "a constraint or dependency prevents it"
+        keeps = _describe_awaited_fencing(cluster) or "the configuration shows no reason"
     refusal = f"Pacemaker would not move {vm} to {node}: {keeps}"
     if instead is not None:
         return f"{refusal}; instead it would {_describe_action(cluster, instead)}"

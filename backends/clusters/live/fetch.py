@@ -60,13 +60,13 @@ all() {
     version=$(ask version cibadmin --query --no-children)
     printf '%s\n' "$version"
     ask_status
-    ask clock date +%s
+    ask clock date '+%s %z'
     ask cibadmin cibadmin --query | pass_if_unchanged && return
     retries=$((retries - 1))
   done
   ask version cibadmin --query --no-children
   ask_status
-  ask clock date +%s
+  ask clock date '+%s %z'
   ask cibadmin cibadmin --query
 }
 if [ "$1" = packed ] && command -v xz >/dev/null; then all | xz -1; else all; fi

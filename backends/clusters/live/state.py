@@ -16,7 +16,7 @@ from backends.model.replace import replace
 from backends.pacemaker.agents import Agents
 from backends.pacemaker.cib.parser import Cib, parse_cib
 from backends.pacemaker.cluster import build_cluster
-from backends.pacemaker.dates import Clock
+from backends.pacemaker.dates import HOUR_S, Clock
 from backends.pacemaker.status import Status, parse_status
 from backends.pacemaker.xml import cib_version, parse
 
@@ -24,6 +24,7 @@ _NOT_CONNECTED = frozenset({102, 107})
 """`CRM_EX_DISCONNECT`, and before 2.0 the error number ENOTCONN itself."""
 _INSUFFICIENT_PRIVILEGES = 4
 _NOT_FOUND = 127
+_CLOCK = re.compile(rb"(\d+)(?: ([+-])(\d\d)(\d\d))?")
 
 
 class PacemakerState(Struct, frozen=True):
@@ -59,9 +60,8 @@ def parse_state(
         _require_success(mon, where, "crm_mon")  # cibadmin would only say that nothing runs
     # The CIB first: if ACLs hide parts of it, its error says so, while crm_mon only fails on it.
     _require_success(query, where, "cibadmin")
-    said = answers.get("clock", no_answer).stdout.strip()
-    clock = Clock(float(said)) if said.isdigit() else Clock()
-    ahead_s = clock.now_s - time.time() if said.isdigit() else 0.0
+    clock = _parse_clock(answers.get("clock", no_answer).stdout)
+    ahead_s = clock.now_s - time.time() if clock else 0.0
     cib = parse_cib(query.stdout, agents=agents, clock=clock, before=before.cib if before else None)
     _require_success(mon, where, "crm_mon")
     status = parse_status(mon.stdout)
@@ -75,6 +75,16 @@ def parse_state(
     if before is not None:
         cluster = _reuse_unchanged_vms(cluster, before.cluster)
     return PacemakerState(where, status, cib, query.stdout, cluster, proven, ahead_s=ahead_s)
+
+
+def _parse_clock(said: bytes) -> Clock | None:
+    """Parse the output of `date '+%s %z'`. Rules without a time zone are meant in the node's."""
+    found = _CLOCK.match(said.strip())
+    if found is None:
+        return None
+    now, sign, hours, minutes = found.groups()
+    offset_s = int(sign + hours) * HOUR_S + int(sign + minutes) * 60 if sign else None
+    return Clock(float(now), offset_s)
 
 
 def _reuse_unchanged_vms(cluster: Cluster, before: Cluster) -> Cluster:

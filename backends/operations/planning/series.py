@@ -139,6 +139,7 @@ def _merge_stakes(parts: Sequence[AnyProposal]) -> Stakes:
     return Stakes(
         stopped=tuple(dict.fromkeys(vm for part in parts for vm in part.stakes.stopped)),
         requested=tuple(vm for part in parts for vm in part.stakes.requested),
+        dead=tuple(vm for part in parts for vm in part.stakes.dead),
         powered_off=tuple(vm for part in parts for vm in part.stakes.powered_off),
     )
 

@@ -55,7 +55,7 @@ def set_agent_attributes(
             continue
         primitive = config.primitive(elements[action.primitive])
         source, target = (states.get(node or "") for node in (action.source, action.target))
-        for attribute in _attributes(primitive, in_rules):
+        for attribute in _attributes(primitive, in_rules, action.target or action.source):
             # `drbd-attr` leaves its scores behind when it stops.
             if source is not None and not _is_drbd_attr(primitive):
                 _write(source, attribute.name, attribute.stopped)
@@ -104,7 +104,7 @@ def list_missing_attributes(
             scores = (values[name] for name in _list_score_names(primitive, values))
             if (resource, node) in running_before or any(map(_is_positive, scores)):
                 continue
-        for attribute in _attributes(primitive, in_rules):
+        for attribute in _attributes(primitive, in_rules, node):
             is_set = values.get(attribute.name) not in (None, attribute.stopped)
             if attribute.name in in_rules and not is_set:
                 missing[resource, node] = attribute.name
@@ -124,8 +124,12 @@ def _list_used_in_rules(cib: etree._Element) -> set[str]:
     return compared | {each.get("score-attribute", "") for each in rules}
 
 
-def _attributes(primitive: Primitive, in_rules: Iterable[str]) -> Iterator[_Attribute]:
-    cib, parameters = primitive.configured.root, primitive.parameters()
+def _attributes(
+    primitive: Primitive, in_rules: Iterable[str], node: str | None = None
+) -> Iterator[_Attribute]:
+    """`node`: where the agent runs, since rules can give it other parameters on each."""
+    cib, there = primitive.configured.root, primitive.configured.nodes.get(node or "")
+    parameters = primitive.parameters_on(there) if there else primitive.parameters()
     multiplier = number(parameters.get("multiplier")) or 1
     if _is_promotable(primitive):
         name = f"master-{primitive.id}"
@@ -134,7 +138,10 @@ def _attributes(primitive: Primitive, in_rules: Iterable[str]) -> Iterator[_Attr
     match primitive.agent.rpartition(":")[2]:
         case "ping" | "pingd":
             hosts = len(parameters.get("host_list", "").split()) or 1
-            yield _Attribute(parameters.get("name", "pingd"), str(hosts * multiplier))
+            name, score = parameters.get("name", "pingd"), str(hosts * multiplier)
+            if not parameters.unsure.isdisjoint(("host_list", "multiplier")):
+                score = next(filter(_is_positive, _values(cib, name)), score)
+            yield _Attribute(name, score)
         case "ethmonitor":
             default = f"ethmonitor-{parameters.get('interface')}"
             yield _Attribute(parameters.get("name", default), str(multiplier))

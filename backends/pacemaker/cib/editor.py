@@ -36,7 +36,7 @@ from backends.pacemaker.cib.edits import apply_commands, merge_into
 from backends.pacemaker.cib.group_moves import list_group_moves
 from backends.pacemaker.cib.locations import node_of
 from backends.pacemaker.cib.move_bans import lift_move_bans, update_move_bans
-from backends.pacemaker.cib.stickiness import STICKINESS, choose_lowered
+from backends.pacemaker.cib.stickiness import STICKINESS, choose_lowered, is_outranked
 from backends.pacemaker.cib.values import (
     OVERRIDDEN,
     as_usual,
@@ -213,7 +213,10 @@ class Editor:
 
     def _lower_stickiness(self, vm: str, value: str) -> str:
         """Returns that in words."""
-        self._set(self._open(vm), Setting(STICKINESS, value), lasts=False)
+        resource, setting = self._open(vm), Setting(STICKINESS, value)
+        if is_outranked(resource, read_value(resource, setting)):
+            setting = replace(setting, place="meta_attributes")
+        self._set(resource, setting, lasts=False)
         return f"lower the {STICKINESS} of {vm} for this move"
 
     def _note_move(
@@ -296,7 +299,7 @@ class Editor:
         value = None if unset else setting.value
         if is_hold and lasts and earlier is not None:
             value = before  # a colleague may have written it since the release was planned
-        if setting.operation is None and not dating.can_expire(before):
+        if setting.operation is None and not setting.place and not dating.can_expire(before):
             setting = as_usual(setting)
         self._forget(resource, setting)
         if is_temporary := not lasts and before != setting.value:

@@ -23,9 +23,9 @@ from backends.model.plan import Command
 from backends.pacemaker.cib import records
 from backends.pacemaker.cib.group_moves import list_group_moves
 from backends.pacemaker.cib.locations import is_of_site, node_of
-from backends.pacemaker.cib.move_bans import update_move_bans
+from backends.pacemaker.cib.move_bans import list_unbanned, update_move_bans
 from backends.pacemaker.cib.patches import apply_patch
-from backends.pacemaker.cib.stickiness import lower_stickiness
+from backends.pacemaker.cib.stickiness import lower_stickiness, restore_stickiness
 from backends.pacemaker.config.node_attributes import names_of_nodes
 from backends.pacemaker.xml import number, parse
 
@@ -36,6 +36,7 @@ _ACTIVE = ("0", "8")
 def apply_commands(cib: etree._Element, commands: Iterable[Command]) -> None:
     """Apply the commands to this copy of a CIB. Raises `ValueError` for an unknown command."""
     for command in commands:
+        restore_stickiness(cib, list_unbanned(command))
         lower_stickiness(cib, command.edit.moves if command.edit else ())
         apply_commands(cib, list_group_moves(cib, command))
         update_move_bans(cib, command)

@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from itertools import product
 
 from lxml import etree
 from msgspec import Struct
@@ -22,7 +23,13 @@ from backends.pacemaker.config.id_refs import IdIndex
 from backends.pacemaker.config.node_attributes import permanent_attributes
 from backends.pacemaker.config.nvpairs import INFINITY, score_of
 from backends.pacemaker.config.resolver import ResolvedConfig
-from backends.pacemaker.config.rules import Situation, holds
+from backends.pacemaker.config.rules import (
+    Grounds,
+    Situation,
+    describe_attribute,
+    find_grounds,
+    holds,
+)
 from backends.pacemaker.xml import primitives, truth
 
 
@@ -150,14 +157,14 @@ def permanent_bans(
             continue
         vms = [vm for name in _subjects(root, location) for vm in members.get(name, ())]
         exclusive = location.get("resource-discovery") == "exclusive"
-        for name, score in _scores(location, configured.tree, situations):
-            for vm in vms:
+        for each in _evaluate(location, configured.tree, situations):
+            for vm in vms if each.applies is not False else ():
                 if exclusive:
-                    looked_for.setdefault(vm, set()).add(name)
-                if score <= -INFINITY:
-                    banned.setdefault(vm, set()).add(name)
-                elif score >= 0:
-                    wanted.setdefault(vm, set()).add(name)
+                    looked_for.setdefault(vm, set()).add(each.node)
+                if each.applies and (each.score or 0) <= -INFINITY:
+                    banned.setdefault(vm, set()).add(each.node)
+                elif each.may_allow:
+                    wanted.setdefault(vm, set()).add(each.node)
     if truth(configured.options.get("symmetric-cluster")) is False:
         for vm in {name for names in members.values() for name in names}:
             banned.setdefault(vm, set()).update(nodes.keys() - wanted.get(vm, set()))
@@ -244,22 +251,56 @@ def current_obstacles(
     left out, because a move lifts them."""
     root = configured.root
     situations = {name: configured.situation(node=node) for name, node in configured.nodes.items()}
-    wanted: dict[str, set[str]] = {}
+    tree, is_opt_in = configured.tree, truth(configured.options.get("symmetric-cluster")) is False
+    offers: dict[tuple[str, str], list[_Score]] = {}
     for location in root.iterfind("configuration/constraints/rsc_location"):
         name = location.get("id", "")
         vms = [vm for each in _subjects(root, location) for vm in members.get(each, ())]
-        scores = dict(_scores(location, configured.tree, situations))
-        for vm in vms:
-            wanted.setdefault(vm, set()).update(n for n, score in scores.items() if score >= 0)
+        scores = [*_evaluate(location, tree, situations)]
+        for vm, score in product(vms, scores) if is_opt_in else ():
+            offers.setdefault((vm, score.node), []).append(score)
         if is_of_site(location):
             exclusive = location.get("resource-discovery") == "exclusive"
-            for obstacle in _why_not(name, scores, situations, exclusive=exclusive):
+            for obstacle in _why_not(name, scores, tree, situations, exclusive=exclusive):
                 yield from ((vm, obstacle) for vm in vms)
-    if truth(configured.options.get("symmetric-cluster")) is False:
-        why = "symmetric-cluster is false, and no constraint lets it run there"
-        for vm in {name for names in members.values() for name in names}:
-            for node in situations.keys() - wanted.get(vm, set()):
-                yield vm, Obstacle(node, why, is_of_location=True)
+    for vm in {name for names in members.values() for name in names} if is_opt_in else ():
+        for node, situation in situations.items():
+            scores = offers.get((vm, node), [])
+            if not any(each.may_allow for each in scores):
+                missed = (
+                    each.explain(tree, situation) for each in scores if (each.score or 0) >= 0
+                )
+                grounds = max(missed, key=lambda each: each.is_transient, default=Grounds())
+                why = "symmetric-cluster is false, and no constraint lets it run there"
+                yield vm, make_obstacle(node, why, grounds, is_of_location=True)
+
+
+def compare_nodes(
+    configured: ResolvedConfig, vm: str, better: str, worse: str
+) -> Iterator[tuple[str, int, int]]:
+    """Yield the site's constraints that now give the VM a higher score on one node than on another:
+    each id with its scores on the `better` node and on the `worse`."""
+    root, members = configured.root, members_of(configured.root)
+    situations = {name: configured.situation(node=node) for name, node in configured.nodes.items()}
+    for location in filter(is_of_site, root.iterfind("configuration/constraints/rsc_location")):
+        if any(vm in members.get(each, ()) for each in _subjects(root, location)):
+            scores: Counter[str] = Counter()
+            for node, score in _scores(location, configured.tree, situations):
+                scores[node] += score
+            if scores[better] > scores[worse]:
+                yield location.get("id", ""), scores[better], scores[worse]
+
+
+def make_obstacle(
+    node: str, reason: str, grounds: Grounds, *, is_of_location: bool = False
+) -> Obstacle:
+    """Return the obstacle of a rule, which names the values that decide it."""
+    return Obstacle(
+        node,
+        f"{reason}, because {grounds}" if grounds.values else reason,
+        is_of_location=is_of_location,
+        condition=str(grounds) if grounds.is_transient else "",
+    )
 
 
 class Restriction(Struct, frozen=True):
@@ -273,6 +314,8 @@ class Restriction(Struct, frozen=True):
     preferred: tuple[str, ...]
     promoted: bool
     """Whether it only says where the resource is promoted."""
+    grounds: tuple[tuple[str, Grounds], ...] = ()
+    """For each banned node, what makes the rule apply there."""
     is_of_site: bool = True
     """Whether it is anything but what a move or a ban leaves behind."""
 
@@ -282,57 +325,76 @@ class Restriction(Struct, frozen=True):
 
 
 def read_restrictions(
-    configured: ResolvedConfig, members: Mapping[str, tuple[str, ...]], of: Collection[str]
+    configured: ResolvedConfig,
+    members: Mapping[str, tuple[str, ...]],
+    of: Collection[str],
+    *,
+    with_doubtful: bool = False,
 ) -> Iterator[Restriction]:
-    """Those on these primitives, also of moves, bans and DRBD's fence handler."""
-    root = configured.root
+    """Those on these primitives, also of moves, bans and DRBD's fence handler. `with_doubtful`: a
+    node also counts as preferred if it is not known whether the rule applies."""
+    root, tree = configured.root, configured.tree
     situations = {name: configured.situation(node=node) for name, node in configured.nodes.items()}
+    counted = (True, None) if with_doubtful else (True,)
     for location in root.iterfind("configuration/constraints/rsc_location"):
         for resource in _subjects(root, location):
             named = tuple(each for each in members.get(resource, ()) if each in of)
             for roles in (_EVERY_ROLE, PROMOTED) if named else ():
-                scores = dict(_scores(location, configured.tree, situations, roles))
-                banned = tuple(node for node, score in scores.items() if score <= -INFINITY)
-                preferred = tuple(node for node, score in scores.items() if score >= INFINITY)
-                if banned or preferred:
+                scores = [*_evaluate(location, tree, situations, roles)]
+                bans = _find_bans(scores, tree, situations)
+                high = (each for each in scores if (each.score or 0) >= INFINITY)
+                homes = dict.fromkeys(each.node for each in high if each.applies in counted)
+                preferred = tuple(node for node in homes if node not in bans)
+                if bans or preferred:
                     name, promoted = location.get("id", ""), roles == PROMOTED
                     yield Restriction(
-                        name, resource, named, banned, preferred, promoted, is_of_site(location)
+                        name,
+                        resource,
+                        named,
+                        (*bans,),
+                        preferred,
+                        promoted,
+                        is_of_site=is_of_site(location),
+                        grounds=(*bans.items(),),
                     )
 
 
-def compare_nodes(
-    configured: ResolvedConfig, vm: str, better: str, worse: str
-) -> Iterator[tuple[str, int, int]]:
-    """Yield the id of each of the site's constraints that gives the VM a higher score on one node
-    than on the other, with both scores."""
-    root, members = configured.root, members_of(configured.root)
-    nodes = {name: node for name, node in configured.nodes.items() if name in (better, worse)}
-    situations = {name: configured.situation(node=node) for name, node in nodes.items()}
-    for location in filter(is_of_site, root.iterfind("configuration/constraints/rsc_location")):
-        if not any(vm in members.get(each, ()) for each in _subjects(root, location)):
-            continue
-        scores = Counter(dict(_scores(location, configured.tree, situations)))
-        for rule in location.iterfind("rule[@score-attribute]"):
-            for name, node in nodes.items():
-                if holds(rule, configured.tree, situations[name]):
-                    value = node.attributes.get(rule.get("score-attribute", ""))
-                    scores[name] = score_of(value) or 0
-        if scores[better] > scores[worse]:
-            yield location.get("id", ""), scores[better], scores[worse]
+def _find_bans(
+    scores: Iterable[_Score], tree: IdIndex, situations: Mapping[str, Situation]
+) -> dict[str, Grounds]:
+    """Return the nodes that are certain to get -INFINITY, each with its most lasting grounds."""
+    bans: dict[str, Grounds] = {}
+    for each in scores:
+        is_ban = each.applies and (each.score or 0) <= -INFINITY
+        if is_ban and (each.node not in bans or bans[each.node].is_transient):
+            situation = situations.get(each.node)
+            bans[each.node] = each.explain(tree, situation) if situation else Grounds()
+    return bans
 
 
 def _why_not(
-    name: str, scores: Mapping[str, int], nodes: Collection[str], *, exclusive: bool
+    name: str,
+    scores: Sequence[_Score],
+    tree: IdIndex,
+    situations: Mapping[str, Situation],
+    *,
+    exclusive: bool,
 ) -> Iterator[Obstacle]:
-    homes = [node for node, score in scores.items() if score >= INFINITY]
-    for node in nodes:
-        score = scores.get(node)
-        if score is not None and score <= -INFINITY:
-            yield Obstacle(node, f"{name} bans it from there", is_of_location=True)
-        elif exclusive and score is None:
+    bans = _find_bans(scores, tree, situations)
+    high = (each.node for each in scores if each.applies and (each.score or 0) >= INFINITY)
+    homes = [node for node in dict.fromkeys(high) if node not in bans]
+    possible = [each for each in scores if each.applies is not False]
+    named = {each.node for each in possible}
+    doubtful = {each.node: each for each in possible if (each.score or 0) <= -INFINITY}
+    for node, situation in situations.items():
+        if node in bans:
+            yield make_obstacle(node, f"{name} bans it from there", bans[node], is_of_location=True)
+        elif exclusive and node not in named:
             why = f"{name} allows probes for it only on other nodes (resource-discovery)"
             yield Obstacle(node, why, is_of_location=True)
+        elif node in doubtful:
+            values = doubtful[node].explain(tree, situation).values
+            yield make_obstacle(node, f"{name} may ban it from there", Grounds(values))
         elif homes and node not in homes:
             why = f"{name} prefers it on {' or '.join(homes)} with INFINITY"
             yield Obstacle(node, why, is_of_location=True, is_preference=True)
@@ -354,6 +416,52 @@ def _subjects(root: etree._Element, location: etree._Element) -> Iterator[str]:
                 yield element.get("id", "")
 
 
+class _Score(Struct, frozen=True):
+    """What a constraint, or one of its rules, gives a node."""
+
+    node: str
+    score: int | None
+    """`None` if it is to come from an attribute that the node lacks."""
+    applies: bool | None = True
+    rule: etree._Element | None = None
+
+    def explain(self, tree: IdIndex, situation: Situation) -> Grounds:
+        if self.rule is None:
+            return Grounds()
+        grounds = find_grounds(self.rule, tree, situation)
+        if self.applies is False or (name := self.rule.get("score-attribute")) is None:
+            return grounds
+        own = describe_attribute(name, situation.node)
+        values = tuple(dict.fromkeys((*own.values, *grounds.values)))
+        return Grounds(values, own.is_transient or grounds.is_transient)
+
+    @property
+    def may_allow(self) -> bool:
+        """Whether it may open the node in a cluster that is not symmetric."""
+        return self.applies is not False and (self.score is None or self.score >= 0)
+
+
+def _evaluate(
+    location: etree._Element,
+    tree: IdIndex,
+    situations: Mapping[str, Situation],
+    roles: Collection[str | None] = _EVERY_ROLE,
+) -> Iterator[_Score]:
+    """Yield the scores of one constraint for these roles, whether or not they apply."""
+    node, score = location.get("node"), _score(location)
+    if node is not None and score is not None and _role(location) in roles:
+        yield _Score(node, score)
+    for rule in map(tree.resolved, location.iterfind("rule")):
+        if rule is None or (_role(rule) or _role(location)) not in roles:
+            continue
+        attribute, score = rule.get("score-attribute"), _score(rule)
+        for name, situation in situations.items() if attribute or score is not None else ():
+            if attribute and situation.node is not None:
+                value = situation.node.attributes.get(attribute)
+                score = None if value is None else score_of(value)
+            yield _Score(name, score, holds(rule, tree, situation), rule)
+
+
 def _scores(
     location: etree._Element,
     tree: IdIndex,
@@ -361,17 +469,9 @@ def _scores(
     roles: Collection[str | None] = _EVERY_ROLE,
 ) -> Iterator[tuple[str, int]]:
     """Nodes and scores of one constraint for these roles, as far as they are certain."""
-    node, score = location.get("node"), _score(location)
-    if node is not None and score is not None and _role(location) in roles:
-        yield node, score
-    for rule in map(tree.resolved, location.iterfind("rule")):
-        score = _score(rule) if rule is not None else None
-        if rule is not None and score is not None and (_role(rule) or _role(location)) in roles:
-            yield from (
-                (name, score)
-                for name, situation in situations.items()
-                if holds(rule, tree, situation)
-            )
+    for each in _evaluate(location, tree, situations, roles):
+        if each.applies and each.score is not None:
+            yield each.node, each.score
 
 
 def _role(element: etree._Element) -> str | None:

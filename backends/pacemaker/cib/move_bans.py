@@ -47,7 +47,7 @@ _CHANGE_PREFERENCE = (Verb.MOVE, Verb.CLEAR, Verb.SET_CONSTRAINT)
 
 def read_site_preferences(configured: ResolvedConfig) -> dict[str, tuple[SitePreference, ...]]:
     """Return the site's preferences of INFINITY, by primitive. That of one member of a group counts
-    for all of them."""
+    for all of them, and so does one whose rule may apply."""
     root = configured.root
     if not _may_have_site_preferences(root):
         return {}
@@ -57,7 +57,7 @@ def read_site_preferences(configured: ResolvedConfig) -> dict[str, tuple[SitePre
         names = members.get(group.get("id", ""), ())
         groups |= dict.fromkeys(names, names)
     found: dict[str, dict[SitePreference, None]] = {}
-    for each in read_restrictions(configured, members, members):
+    for each in read_restrictions(configured, members, members, with_doubtful=True):
         if each.promoted or not each.is_of_site:
             continue
         nodes = [node for node in each.preferred if node in configured.nodes]
@@ -74,7 +74,8 @@ def _may_have_site_preferences(root: etree._Element) -> bool:
         if not is_of_site(location):
             continue
         for each in (location, *location.iterfind("rule")):
-            if "id-ref" in each.attrib or (score_of(each.get("score")) or 0) >= INFINITY:
+            is_indirect = "id-ref" in each.attrib or "score-attribute" in each.attrib
+            if is_indirect or (score_of(each.get("score")) or 0) >= INFINITY:
                 return True
     return False
 

@@ -23,13 +23,14 @@ from backends.pacemaker.cib.colocations import Colocation, Members, colocations,
 from backends.pacemaker.cib.dependencies import read_dependencies, read_ties
 from backends.pacemaker.cib.locations import (
     current_obstacles,
-    is_cli_constraint,
+    make_obstacle,
     members_of,
     read_restrictions,
 )
 from backends.pacemaker.cib.move_bans import read_site_preferences
 from backends.pacemaker.config.nvpairs import score_of
 from backends.pacemaker.config.resolver import ResolvedConfig
+from backends.pacemaker.config.rules import describe_attribute
 from backends.pacemaker.xml import number, truth
 
 _COLOURS = ("red", "yellow")
@@ -103,6 +104,7 @@ def obstacles(
     for vm, obstacle in (
         *current_obstacles(configured, members),
         *_inherited_bans(configured, members),
+        *_missing_promotion_scores(configured, members),
         *_restrictions_of_tied(configured, members),
         *failures.obstacles(configured, ended),
         *(
@@ -160,9 +162,27 @@ def _inherited_bans(configured: ResolvedConfig, members: Members) -> Iterator[tu
             if ban.restricts(needs) and vm not in members[ban.resource]:
                 state = "being promoted" if ban.promoted else "running"
                 why = f"it needs {ban.resource}, which {ban.id} keeps from {state} there"
-                is_lasting = not ban.promoted and not is_cli_constraint(ban.id)
-                for node in ban.banned:
-                    yield vm, Obstacle(node, why, is_of_location=is_lasting)
+                is_lasting = not ban.promoted and ban.is_of_site
+                for node, grounds in ban.grounds:
+                    yield vm, make_obstacle(node, why, grounds, is_of_location=is_lasting)
+
+
+def _missing_promotion_scores(
+    configured: ResolvedConfig, members: Members
+) -> Iterator[tuple[str, Obstacle]]:
+    """A VM cannot follow a promotable resource to a node for which its agent has set no score."""
+    attributes = {name: node.attributes for name, node in configured.nodes.items()}
+    names = {name for each in attributes.values() for name in each if name.startswith("master-")}
+    if not names:
+        return
+    graph = read_dependencies(configured.root, members)
+    for vm in graph.colocations:
+        for needed, is_promoted in graph.colocated_with(vm).items():
+            name = f"master-{needed}"
+            for node in attributes if is_promoted and name in names else ():
+                if (score_of(attributes[node].get(name, "-1")) or 0) < 0:
+                    value = describe_attribute(name, configured.nodes[node])
+                    yield vm, Obstacle(node, f"it needs {needed} to be promoted there, but {value}")
 
 
 def _restrictions_of_tied(
@@ -188,7 +208,10 @@ def _restrictions_of_tied(
             for node, how in reasons.items():
                 why = f"it must run with {each.resource}, which {each.id} {how}"
                 is_of_group = any(own.id == each.id for own in preferences.get(vm, ()))
-                yield vm, Obstacle(node, why, is_preference=is_of_group and node not in each.banned)
+                if (grounds := dict(each.grounds).get(node)) is not None:
+                    yield vm, make_obstacle(node, why, grounds)
+                else:
+                    yield vm, Obstacle(node, why, is_preference=is_of_group)
 
 
 def _needing_healthy_nodes(configured: ResolvedConfig) -> Iterator[str]:
@@ -202,7 +225,15 @@ def _health_obstacles(configured: ResolvedConfig, health: Mapping[str, str]) -> 
     strategy = configured.options.get("node-health-strategy", "none")
     for node, colour in health.items():
         why = f"the node's health is {colour} (node-health-strategy is {strategy})"
-        yield Obstacle(node, why)
+        there = configured.nodes[node]
+        named = (
+            k
+            for k, v in there.attributes.items()
+            if k.startswith("#health") and v.lower() == colour
+        )
+        is_ban = strategy in ("migrate-on-red", "only-green")
+        condition = str(describe_attribute(next(named), there)) if is_ban else ""
+        yield Obstacle(node, why, condition=condition)
 
 
 def _health(configured: ResolvedConfig) -> dict[str, str]:

@@ -35,6 +35,7 @@ from backends.pacemaker.cib.obstacles import Obstacles, obstacles
 from backends.pacemaker.cib.records import PREFIX, read_records
 from backends.pacemaker.cib.resources import configured_resources
 from backends.pacemaker.cib.shutdown import read_shutdown
+from backends.pacemaker.cib.stickiness import Stickiness, read_stickiness
 from backends.pacemaker.cib.tags import read_tags
 from backends.pacemaker.cib.vm_settings import read_parameters, settings
 from backends.pacemaker.config.node_attributes import (
@@ -47,6 +48,7 @@ from backends.pacemaker.config.nvpairs import Values
 from backends.pacemaker.config.options import (
     STARTS_UNFENCED,
     allows_migration,
+    describe_allow_migrate,
     no_quorum_policy,
     on_fail,
     shutdown_limit_s,
@@ -54,8 +56,9 @@ from backends.pacemaker.config.options import (
     stop_on_fail,
     timeout_s,
 )
-from backends.pacemaker.config.resolver import ResolvedConfig, members_before, stickiness_of
+from backends.pacemaker.config.resolver import ResolvedConfig, members_before
 from backends.pacemaker.dates import Clock
+from backends.pacemaker.secrets import masked
 from backends.pacemaker.xml import cib_version, decoded, number, parse_strictly, truth
 
 MiB = 1 << 20
@@ -72,8 +75,8 @@ class VMResource(Struct, frozen=True):
     allow_migrate: bool | None
     """`None` if it depends on a rule that cannot be evaluated here. The same applies to the
     timeouts."""
-    allow_migrate_said: str | None
-    """The configured value; `None` if it is not set."""
+    allow_migrate_said: str
+    """What follows `allow-migrate is`: the configured value, or that it is not set."""
     maintenance: bool
     own_maintenance: str | None
     target_role: str | None
@@ -99,8 +102,7 @@ class VMResource(Struct, frozen=True):
     """What it needs of a node's capacity. Some agents write it by themselves."""
     after: tuple[str, ...] = ()
     """The members of its group that have to run before it, the nearest first."""
-    stickiness: int = 0
-    """The sum for the whole group, because a group moves as one."""
+    stickiness: Stickiness = Stickiness()
     description: str | None = None
 
 
@@ -377,9 +379,9 @@ def _vms(configured: ResolvedConfig, agents: Agents, top: etree._Element) -> Ite
             config=agents.config_file(agent, given),
             domain=agents.domain_name(agent, given),
             group=primitive.group,
-            description=" ".join(own.get("description", "").split()) or None,
+            description=" ".join(masked(own.get("description", "")).split()) or None,
             allow_migrate=allows_migration(meta),
-            allow_migrate_said=meta.get("allow-migrate"),
+            allow_migrate_said=describe_allow_migrate(meta),
             maintenance=truth(meta.get("maintenance")) is True,
             own_maintenance=own_meta.get("maintenance"),
             target_role=meta.get("target-role"),
@@ -396,7 +398,7 @@ def _vms(configured: ResolvedConfig, agents: Agents, top: etree._Element) -> Ite
             waits_for_fencing=requires not in STARTS_UNFENCED,
             utilization=tuple(sorted(utilization.items())),
             after=tuple(members_before(primitive)),
-            stickiness=stickiness_of(configured, primitive),
+            stickiness=read_stickiness(primitive),
             migrate_from_on_fail=on_fail(migrate_from, fencing=configured.fences),
             stop_on_fail=stop_on_fail(primitive.operation("stop"), fencing=configured.fences),
             shutdown_limit_s=(

@@ -52,6 +52,7 @@ def settings(primitive: Primitive, given: Values, parameters: Values) -> VMSetti
         route=read_route(parameters),
         has_unsure_route=_has_unsure_route(parameters),
         forgets_failures=bool(parse_interval(primitive.meta().get("failure-timeout"))),
+        monitor_interval_s=primitive.monitor_interval_s(),
         parameters_checksum=checksum_of(given),
         blocks_for_now=any(
             setting.name == "on-fail"

@@ -92,6 +92,7 @@ def current_attributes(root: etree._Element, read: Read, options: Values) -> dic
     states = {state.get("uname"): state for state in root.iterfind("status/node_state")}
     every = root.iterfind("configuration/nodes/node")
     permanent = {n.get("uname", ""): read(n, _SETS).unsure for n in every}
+    changing = _list_transient(root)
     found: dict[str, Node] = {}
     for name, node in permanent_attributes(root, read).items():
         state = states.get(name)
@@ -104,8 +105,21 @@ def current_attributes(root: etree._Element, read: Read, options: Values) -> dic
         _add_site(known, options)
         known["#is_dc"] = str(known["#id"] == root.get("dc-uuid")).lower()
         unsure = permanent.get(name, frozenset()) | now.unsure | (options.unsure & {_CLUSTER})
-        found[name] = Node({k: v for k, v in known.items() if k not in now.unsure}, not unsure)
+        sure = {k: v for k, v in known.items() if k not in now.unsure}
+        found[name] = Node(sure, not unsure, changing)
     return found
+
+
+def _list_transient(root: etree._Element) -> frozenset[str]:
+    """Return the names of the transient attributes of all nodes. One that marks where a single
+    `attribute` resource runs is left out: it fails over with that resource."""
+    pairs = root.iterfind(f"status/node_state/transient_attributes/{_SETS}/nvpair")
+    names = {pair.get("name", "") for pair in pairs}
+    for path in ("primitive", "group/primitive") if names else ():
+        for marker in root.iterfind(f"configuration/resources/{path}[@type='attribute']"):
+            pair = marker.find(f"{_SETS}/nvpair[@name='name']")
+            names.discard(f"opa-{marker.get('id')}" if pair is None else pair.get("value", ""))
+    return frozenset(names)
 
 
 def _add_site(known: dict[str, str], options: Values) -> None:

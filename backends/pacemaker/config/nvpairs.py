@@ -37,11 +37,23 @@ _NO_NAMES: frozenset[str] = frozenset()
 class Values(Mapping[str, str]):
     """The values that are certain. `unsure`: the names whose value is unknown."""
 
-    __slots__ = ("_known", "unsure")
+    __slots__ = ("_candidates", "_known", "unsure")
 
-    def __init__(self, known: Mapping[str, str] | None = None, unsure: Iterable[str] = ()) -> None:
+    def __init__(
+        self,
+        known: Mapping[str, str] | None = None,
+        unsure: Iterable[str] = (),
+        candidates: Mapping[str, frozenset[str | None]] | None = None,
+    ) -> None:
         self._known = dict(known or {})
         self.unsure = frozenset(unsure) or _NO_NAMES
+        self._candidates = candidates or None
+
+    def list_possible(self, name: str) -> frozenset[str | None]:
+        """Return the values that a name may have. `None` among them means that it may be unset."""
+        if self._candidates is not None and name in self._candidates:
+            return self._candidates[name]
+        return frozenset({self.get(name)})
 
     def __getitem__(self, name: str) -> str:
         return self._known[name]
@@ -92,13 +104,13 @@ class PossibleValues:
     @property
     def values(self) -> Values:
         known: dict[str, str] = {}
-        unknown: list[str] = []
+        unknown: dict[str, frozenset[str | None]] = {}
         for name, (value, *others) in self._possible.items():
             if others:
-                unknown.append(name)
+                unknown[name] = self._possible[name]
             elif value is not None:
                 known[name] = value
-        return Values(known, unknown)
+        return Values(known, unknown, unknown)
 
 
 class Source(Struct, frozen=True):

@@ -15,12 +15,24 @@ from backends.pacemaker.xml import truth
 
 RESTART = "restart"
 _ON_FAIL = frozenset({"block", "fence", "ignore", "migrate", "stop", "standby", RESTART})
+_LIKE_ALLOW_MIGRATE = ("allowmigrate", "allowmigration", "allowmigrations")
 
 
 def allows_migration(meta: Mapping[str, str]) -> bool | None:
     if "allow-migrate" in unsure(meta):
         return None
     return truth(meta.get("allow-migrate")) is True
+
+
+def describe_allow_migrate(meta: Mapping[str, str]) -> str:
+    """Return what follows `allow-migrate is`, with a misspelt name if there is one."""
+    if said := meta.get("allow-migrate"):
+        return said
+    for name, value in meta.items():
+        is_alike = "".join(filter(str.isalpha, name.lower())) in _LIKE_ALLOW_MIGRATE
+        if is_alike and truth(value):
+            return f"not set (Pacemaker ignores the misspelt {name})"
+    return "not set"
 
 
 def timeout_s(operation: Mapping[str, str]) -> float | None:

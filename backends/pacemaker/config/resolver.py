@@ -18,11 +18,9 @@ from lxml import etree
 from backends.pacemaker.config.id_refs import IdIndex
 from backends.pacemaker.config.node_attributes import current_attributes
 from backends.pacemaker.config.nvpairs import (
-    INFINITY,
     PossibleValues,
     Source,
     Values,
-    score_of,
     unpack,
     unpack_over,
 )
@@ -30,7 +28,7 @@ from backends.pacemaker.config.options import fences
 from backends.pacemaker.config.rules import Agent, Node, Situation, Task
 from backends.pacemaker.config.set_order import in_order
 from backends.pacemaker.config.upgrade import Upgrade, is_older
-from backends.pacemaker.dates import Clock, parse_duration
+from backends.pacemaker.dates import Clock, parse_duration, parse_interval
 from backends.pacemaker.releases import Release, release_of
 from backends.pacemaker.xml import primitives, truth
 
@@ -295,15 +293,23 @@ class Primitive:
     def operation_names(self) -> list[str]:
         return [op.get("name", "") for op in self.entries]
 
-    def is_monitored(self) -> bool:
-        """Return whether an enabled monitor recurs while the resource runs."""
-        return any(
-            op.get("name") == "monitor"
-            and parse_duration(op.get("interval"))
-            and op.get("role") != "Stopped"
-            and truth(op.get("enabled")) is not False
+    def monitor_interval_s(self) -> float | None:
+        """Return how often an enabled monitor recurs while the resource runs; `None` if never."""
+        intervals = (
+            parse_interval(op.get("interval"))
             for op in self.entries
+            if op.get("name") == "monitor" and op.get("role") != "Stopped" and self._is_enabled(op)
         )
+        return min(filter(None, intervals), default=None)
+
+    def _is_enabled(self, op: etree._Element) -> bool:
+        said = op.get("enabled")
+        if said is None and len(op):
+            said = self.configured.values(op, "meta_attributes").get("enabled")
+        return truth(said) is not False
+
+    def is_monitored(self) -> bool:
+        return self.monitor_interval_s() is not None
 
     def operation_id(self, name: str) -> str | None:
         """The id of the resource's own operation; `None` if it has none, or if its operations are
@@ -363,11 +369,3 @@ def members_before(primitive: Primitive) -> Iterator[str]:
     if primitive.group is not None:
         for each in primitive.own.itersiblings("primitive", preceding=True):
             yield each.get("id", "")
-
-
-def stickiness_of(configured: ResolvedConfig, primitive: Primitive) -> int:
-    """The sum for the whole group, because a group moves as one."""
-    group = next((each for each in primitive.parents if each.tag == "group"), None)
-    members = [primitive.own] if group is None else group.findall("primitive")
-    metas = (configured.primitive(each).meta() for each in members)
-    return min(INFINITY, sum(score_of(meta.get("resource-stickiness", "0")) or 0 for meta in metas))

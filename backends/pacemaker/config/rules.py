@@ -14,6 +14,7 @@ from functools import partial
 from lxml import etree
 from msgspec import Struct
 
+from backends.model.text import all_of
 from backends.pacemaker.config.id_refs import IdIndex
 from backends.pacemaker.dates import (
     Clock,
@@ -51,6 +52,8 @@ class Node(Struct, frozen=True):
     attributes: Mapping[str, str]
     complete: bool = True
     """Whether all other attributes are unset."""
+    transient: frozenset[str] = frozenset()
+    """The attributes that come and go by themselves, here or on another node."""
 
 
 class Situation(Struct, frozen=True):
@@ -80,6 +83,49 @@ def holds(rule: etree._Element, tree: IdIndex, situation: Situation) -> Truth:
     if not parts:
         return not any_of or not situation.release.looks_around_templates
     return not any_of
+
+
+class Grounds(Struct, frozen=True):
+    """What decides a rule on a node."""
+
+    values: tuple[str, ...] = ()
+    """Such as `pingd is 0 on alpha`. The node's name and kind go without saying."""
+    is_transient: bool = False
+    """Whether the result can change without a change of the configuration."""
+
+    def __str__(self) -> str:
+        return all_of(self.values)
+
+
+def find_grounds(rule: etree._Element, tree: IdIndex, situation: Situation) -> Grounds:
+    """Return why a rule, or a part of one, applies or does not apply."""
+    if rule.tag == "date_expression":
+        truth = in_time(rule, situation)
+        state = {True: "is in", False: "is outside", None: "may be in"}[truth]
+        return Grounds((f"the time {state} the period of {rule.get('id')}",), is_transient=True)
+    if rule.tag == "expression":
+        return describe_attribute(rule.get("attribute", ""), situation.node)
+    resolved = tree.resolved(rule)
+    if resolved is None or resolved.tag != "rule":
+        return Grounds()
+    result = holds(resolved, tree, situation)
+    deciding = (p for p in resolved.iterchildren("*") if _true(p, tree, situation) is result)
+    found = [find_grounds(part, tree, situation) for part in deciding]
+    is_one_enough = result is (resolved.get("boolean-op", "and").lower() == "or")
+    transient = [each.is_transient for each in found]
+    return Grounds(
+        tuple(dict.fromkeys(value for each in found for value in each.values)),
+        any(transient) and (all(transient) or not is_one_enough),
+    )
+
+
+def describe_attribute(name: str, node: Node | None) -> Grounds:
+    """Return the value of an attribute on a node as the grounds of a rule."""
+    if node is None or name in ("#uname", "#id", "#kind") or "%" in name:
+        return Grounds()
+    value = node.attributes.get(name, "not set" if node.complete else "not known")
+    where = node.attributes.get("#uname")
+    return Grounds((f"{name} is {value} on {where}",), name in node.transient)
 
 
 def _true(part: etree._Element, tree: IdIndex, situation: Situation) -> Truth:

@@ -181,7 +181,7 @@ def without_earlier_moves(cib: bytes, vms: Sequence[str], kept: Collection[str])
             constraints.remove(location)
     for location in {*find_group_preferences(root, vms).values()}:
         constraints.remove(location)
-    lower_stickiness(root, vms)
+    lower_stickiness(root, vms, MOVE_ID)  # It ends with the move's constraint.
     return root
 
 

@@ -16,6 +16,7 @@ from backends.analysis.hosts import list_missed_sources, needs_libvirt
 from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.analysis.op_history import in_words_where
 from backends.analysis.power.text import list_stages
+from backends.analysis.states import has_vanished
 from backends.model.cluster import VM, Cluster, Node, NodeState, StaleSource, VMState
 from backends.model.failures import cite
 from backends.model.fencings import get_local_time
@@ -237,6 +238,8 @@ def _vm_row(vm: VM, mobility: Mobility, *, moves: bool) -> tuple[Cell, ...]:
 def _notes(vm: VM) -> Iterator[str]:
     if vm.found_on:
         yield sighting_text(vm)
+    if has_vanished(vm):
+        yield "its guest is not running"
     if vm.pause_reason:
         yield f"paused ({vm.pause_reason})"
     if vm.orphan:

@@ -18,6 +18,7 @@ from backends.model.findings import Code, Finding, Fix, State, Topic
 from backends.model.impact import HARMLESS, MIGRATION_UNKNOWN, RESTARTS, UNPROTECTED
 from backends.model.text import all_of
 from backends.pacemaker.agents import ALTEEVE_SERVER
+from backends.pacemaker.config.options import describe_allow_migrate
 from backends.pacemaker.releases import Release
 from backends.pacemaker.xml import truth
 
@@ -76,7 +77,7 @@ def _judge_agent(vm: VM, resource: Resource) -> Iterator[Finding]:
 
 
 def _judge_allow_migrate(context: CheckContext, vm: VM, resource: Resource) -> Finding:
-    said = resource.meta.get("allow-migrate")
+    said = describe_allow_migrate(resource.meta)
     if resource.allow_migrate is None:
         seen = "allow-migrate depends on a rule that only Pacemaker can evaluate"
         return Finding(
@@ -102,7 +103,7 @@ def _judge_allow_migrate(context: CheckContext, vm: VM, resource: Resource) -> F
         Topic.RESOURCE,
         "allow-migrate",
         State.WARNING,
-        f"allow-migrate is {said or 'not set'}",
+        f"allow-migrate is {said}",
         why,
         vm=vm.id,
         fixes=Fix.of(resource_commands.set_meta(vm.id, "allow-migrate", "true")),

@@ -44,7 +44,7 @@ from backends.operations.workflows.change.interrupted import finish_batch
 from backends.operations.workflows.change.kinds import SPECS, warning_of
 from backends.operations.workflows.change.messages import describe_batch
 from backends.operations.workflows.change.pins import pin_restart, plan_pins
-from backends.operations.workflows.change.prediction import why_no_effect
+from backends.operations.workflows.change.prediction import revives_guest, why_no_effect
 from backends.operations.workflows.change.proofs import list_unmet
 from backends.operations.workflows.change.proposal import draft_change, drop_reasons, plan_undo
 from backends.operations.workflows.change.run import join_steps, make_changes
@@ -112,6 +112,7 @@ def _can_share_writes(cluster: Cluster, change: Change) -> bool:
     a VM on which no operation has temporary settings."""
     return (
         cluster.vm(change.vm) is not None
+        and not revives_guest(cluster, change)
         and all(each.meaning.verb is Verb.SET_META for each in change.commands)
         and not any(record.resource == change.vm for record in cluster.records)
     )

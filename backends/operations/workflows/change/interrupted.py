@@ -31,7 +31,11 @@ async def finish_change(run: Run, intent: ChangeIntent) -> None:
     elif was_recorded and not run.records:
         entry.close("nothing left to do")
         run.say(Stage.DONE, f"no temporary settings are left on {name}")
-    elif was_recorded and intent.kind == ChangeKind.RESTART and not list_halfway(run):
+    elif (
+        was_recorded
+        and intent.kind in (ChangeKind.RESTART, ChangeKind.START)
+        and not list_halfway(run)
+    ):
         # The start is not repeated, because a colleague may have stopped the VM since.
         await remove_pins(run)
         entry.close("nothing left to send")

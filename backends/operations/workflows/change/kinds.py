@@ -303,6 +303,11 @@ def warning_of(cluster: Cluster, change: Change, started: Collection[str] = ()) 
             return f"{text} until you remove the constraint."
         return f"{text} for {span_text(change.lifetime_s)}. After that, Pacemaker may move it."
     if change.kind is ChangeKind.START and (vm := cluster.vm(change.vm)) is not None:
+        if vms.has_ended_unnoticed(vm):
+            return (
+                f"The guest of {name} has ended, but Pacemaker still takes it for started. "
+                "It first records a stop, and then starts the guest."
+            )
         return vms.describe_left_off(cluster, vm, started)
     if resource is None or not SPECS[change.kind].stops_guest:
         return SPECS[change.kind].warning.format(name)

@@ -34,6 +34,8 @@ class PredictedChange(Struct, frozen=True):
     """The VMs whose guests are stopped, that of the change included."""
     objection: str | None = None
     """Why the change would not have its effect, or would do harm."""
+    dead: tuple[str, ...] = ()
+    """The VM that a start stops first, because Pacemaker has not noticed the end of its guest."""
 
 
 async def predict_change(backend: Backend, change: Change) -> PredictedChange:
@@ -43,9 +45,11 @@ async def predict_change(backend: Backend, change: Change) -> PredictedChange:
         _protect_bystanders(backend, change), backend.simulate(())
     )
     cluster = backend.cluster
-    if change.kind is ChangeKind.RESTART and cluster.vm(change.vm) is not None:
+    dead = (change.vm,) if revives_guest(cluster, change) else ()
+    if dead or (change.kind is ChangeKind.RESTART and cluster.vm(change.vm) is not None):
         pinned, actions = await plan_pins(backend, change.commands, actions)
         change = replace(change, pinned=pinned)
+    actions = tuple(a for a in actions if a.resource not in dead or a.kind is not ActionKind.STOP)
     stopped = stopped_guests(cluster, actions)
     if _cuts_stop_short(cluster, change) and change.vm not in stopped:
         stopped = (change.vm, *stopped)
@@ -58,7 +62,13 @@ async def predict_change(backend: Backend, change: Change) -> PredictedChange:
         or _why_too_short(change, migrating)
         or why_fenced(cluster, stopped)
     )
-    return PredictedChange(change, actions, stopped, objection)
+    return PredictedChange(change, actions, stopped, objection, dead)
+
+
+def revives_guest(cluster: Cluster, change: Change) -> bool:
+    """Return whether this is the start of a VM that Pacemaker has to stop first."""
+    stops_first = change.steps[0].until == ExpectedState.STOPPED
+    return change.kind is ChangeKind.START and stops_first and cluster.vm(change.vm) is not None
 
 
 async def _protect_bystanders(

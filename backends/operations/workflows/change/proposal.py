@@ -8,6 +8,7 @@ from functools import partial
 from backends.analysis.health.causes import is_halted
 from backends.analysis.moves.batches import with_history_cleared
 from backends.analysis.overview import describe_shortages
+from backends.analysis.states import standing_text
 from backends.journal.intents import ChangeIntent
 from backends.model.audit import PlannedMoves
 from backends.model.change import Change, ChangeKind
@@ -38,6 +39,7 @@ from backends.operations.workflows.change.pins import pin_restart
 from backends.operations.workflows.change.prediction import hold_new_bystanders, predict_change
 from backends.operations.workflows.change.proofs import is_reached, list_unmet
 from backends.operations.workflows.change.run import make_change
+from backends.operations.workflows.change.vms import has_ended_unnoticed
 
 
 async def propose_change(context: Context, change: Change | str) -> Proposal[Change]:
@@ -93,6 +95,7 @@ async def draft_change(context: Context, change: Change | str) -> Proposal[Chang
         ),
         stakes=Stakes(
             stopped=predicted.stopped,
+            dead=predicted.dead,
             requested=(change.vm,) if spec.stops_guest and change.undoes is None else (),
             powered_off=(change.vm,) if change.kind is ChangeKind.POWER_OFF else (),
             hazard=hazard,
@@ -132,7 +135,10 @@ async def _run_change(proposal: Proposal[Change], run: Run) -> None:
     """Carry out a confirmed change, with temporary maintenance mode for any further resource that
     its probes would now disturb."""
     change = await hold_new_bystanders(run.backend, proposal.plan)
-    await make_change(run, change, confirmed=proposal.stakes.stopped)
+    for vm in filter(None, map(run.cluster.vm, proposal.stakes.dead)):
+        if not has_ended_unnoticed(vm):
+            raise Refused(f"{standing_text(vm)} now", fix="nothing was changed")
+    await make_change(run, change, confirmed=(*proposal.stakes.stopped, *proposal.stakes.dead))
 
 
 def plan_undo(cluster: Cluster, intent: ChangeIntent, past: PastAction) -> PastAction:

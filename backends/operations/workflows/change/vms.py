@@ -4,9 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from backends.analysis.health.causes import Errors, tell_cause, why_down
+from backends.analysis.health.causes import Errors, tell_cause, why_down, why_left_down
 from backends.analysis.hosts import why_no_libvirt
-from backends.analysis.states import standing_text, state_text
+from backends.analysis.states import (
+    has_vanished,
+    immovable_text,
+    is_left_down,
+    standing_text,
+    state_text,
+)
 from backends.model.change import Change, ChangeStep, ExpectedState
 from backends.model.cluster import VM, Cluster, VMState
 from backends.model.commands import edit_marks, guest_commands, resource_commands
@@ -26,8 +32,14 @@ TRYING_TO_RUN = frozenset({VMState.STARTING, VMState.FAILED, VMState.STOPPED})
 def start(request: Request) -> Change | str:
     """Plan to start a VM by removing its `target-role=Stopped`, or return why not. If only its
     group is stopped, the VM gets `target-role=Started`. If both are, and the group has no other VM,
-    the group is started."""
+    the group is started. A VM whose guest has ended unnoticed is stopped first, so that Pacemaker
+    knows."""
     vm, cluster = request.vm, request.cluster
+    if is_left_down(vm, cluster) and (immovable_text(vm) or _is_in_maintenance(cluster, vm)):
+        failures = [each for each in cluster.failures if each.resource == vm.id]
+        return f"{vm.id} is down: {tell_cause(why_left_down(cluster, vm, failures, {}))}"
+    if has_ended_unnoticed(vm) and not is_meant_to_stop(vm):
+        return restart(request)
     if vm.state is not VMState.STOPPED:
         return f"{vm.id} {state_text(vm)}"
     if not is_meant_to_stop(vm):
@@ -45,6 +57,16 @@ def start(request: Request) -> Change | str:
             return resources.start_or_stop(replace(request, name=group.id))
     undo = ChangeStep(restore_meta(vm.id, ROLE, vm.own_target_role), ExpectedState.STOPPED)
     return request.change_vm(ChangeStep(command, ExpectedState.RUNNING), undo=undo)
+
+
+def has_ended_unnoticed(vm: VM) -> bool:
+    """Return whether Pacemaker takes the VM for started, although no node has its guest."""
+    return vm.state is VMState.UNKNOWN and has_vanished(vm) and not vm.found_on
+
+
+def _is_in_maintenance(cluster: Cluster, vm: VM) -> bool:
+    node = cluster.node(vm.node or "")
+    return bool(cluster.maintenance or (node and node.maintenance))
 
 
 def describe_left_off(cluster: Cluster, vm: VM, started: Collection[str]) -> str:
@@ -176,7 +198,7 @@ def _why_not_stoppable(request: Request, states: frozenset[VMState] = _UP) -> st
     vm = request.vm
     if (down := why_no_libvirt(request.cluster, vm.node)) is not None:
         return f"{down}: {vm.id} could not be shut down there, and the node would be fenced"
-    if vm.state not in states or len(vm.nodes) > 1:
+    if (vm.state not in states and not has_ended_unnoticed(vm)) or len(vm.nodes) > 1:
         return standing_text(vm)
     return why_unmanaged(vm)
 

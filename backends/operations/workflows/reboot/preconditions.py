@@ -34,10 +34,11 @@ def list_members(cluster: Cluster) -> tuple[str, ...]:
 
 def list_rebootable(cluster: Cluster) -> tuple[str, ...]:
     """Return the nodes of a rolling reboot that names none: the members, and the remote nodes that
-    are hypervisors and online."""
+    are hypervisors and online. One that runs VMs is a hypervisor, whatever its libvirt says."""
     remote = (n for n in cluster.nodes if n.kind is NodeKind.REMOTE and n.state not in LOST)
-    hypervisors = (node.name for node in remote if node.hypervisor.state is HypervisorState.UP)
-    return (*list_members(cluster), *hypervisors)
+    hosts = {name for vm in cluster.vms for name in (vm.node, *vm.nodes, *vm.found_on)}
+    hosts |= {node.name for node in cluster.nodes if node.hypervisor.state is HypervisorState.UP}
+    return (*list_members(cluster), *(node.name for node in remote if node.name in hosts))
 
 
 def list_standby_voters(cluster: Cluster) -> tuple[str, ...]:

@@ -270,7 +270,12 @@ def _list_warnings(
     for node in cluster.nodes:
         is_up = node.kind is NodeKind.REMOTE and node.state not in LOST
         if of_all and is_up and node.name not in list_rebootable(cluster):
-            yield f"{node.name} is a remote node without libvirt, and is rebooted only if named"
+            what = (
+                "without libvirt"
+                if node.hypervisor.lacks_virsh
+                else "whose libvirt is not responding"
+            )
+            yield f"{node.name} is a remote node {what}, and is rebooted only if named"
 
 
 def _require_known(cluster: Cluster, nodes: Sequence[str], vms: Sequence[str]) -> None:
