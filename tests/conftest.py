@@ -11,6 +11,7 @@ from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
 import support.virtual_clock  # noqa: F401  before anything that keeps a clock for itself
+from backends.pacemaker.secrets import forget_secrets
 from support.pacemaker.shared_cib import forbid_changes_of_shared_cibs
 from support.sizes import IS_QUICK, sized
 from tui.cli.startup import THRESHOLD
@@ -48,6 +49,11 @@ def _unchanged_shared_cibs() -> Iterator[None]:
     """Fail any test in which a reader changes the shared CIB: lxml has no read-only trees."""
     with forbid_changes_of_shared_cibs():
         yield
+
+
+@pytest.fixture(autouse=True)
+def _no_secrets_of_other_tests() -> None:
+    forget_secrets()
 
 
 @pytest.hookimpl(wrapper=True)

@@ -25,6 +25,7 @@ from backends.aio.limits import MOST_SLOWNESS, stretch
 from backends.doctor.checks.storage.filesystem_types import NETWORK
 from backends.model.findings import Probe, ProbeResult
 from backends.model.shell import TEMPORARY_DIRECTORY
+from backends.pacemaker.secrets import mask_stderr
 
 MOST_BYTES = 4 << 20
 """The limit for each output stream of a probe."""
@@ -260,7 +261,7 @@ def parse(answer: bytes, probes: Sequence[Probe]) -> dict[str, ProbeResult]:
         outputs[probe.name] = ProbeResult(
             None if int(status) in _TIMED_OUT else int(status),
             answer[start:middle].decode(errors="replace"),
-            answer[middle:end].decode(errors="replace"),
+            mask_stderr(answer[middle:end]).decode(errors="replace"),
         )
         start = end
     return outputs

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from abc import ABC, abstractmethod
 from collections import OrderedDict
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from itertools import accumulate
 from typing import Self
@@ -36,7 +36,6 @@ from backends.model.text import span_text
 from backends.model.timeline import Entry
 from backends.pacemaker.agents import KNOWN, Agents
 from backends.pacemaker.cib.parser import VMResource
-from backends.pacemaker.secrets import masked, masker
 
 MOST_KEPT_BYTES = 48 << 20
 _AHEAD_BYTES = 24_000
@@ -146,14 +145,9 @@ class ClusterHistory(ABC):
             failed = {each.resource: vms[each.resource] for each in unknown if each.resource in vms}
             domains = {vm: vm for vm in failed} | dict(await self.domains([*failed.values()]))
             named = [replace(each, domain=domains.get(each.resource)) for each in unknown]
-            looked_up = await find_errors(self.read_log, named, self.nodes, await self._mask())
+            looked_up = await find_errors(self.read_log, named, self.nodes)
             errors.update(zip(unknown, looked_up, strict=True))
         return errors
-
-    async def _mask(self) -> Callable[[str], str]:
-        with suppress(VmferryError):
-            return await run_in_thread(masker, (await self.current())[0])
-        return masked
 
     async def guest_ends(self, vms: Sequence[VMResource]) -> Ends:
         """By VM, when and how its guest ended; empty where that is not known."""

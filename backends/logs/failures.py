@@ -15,12 +15,12 @@ from backends.logs.coverage import Coverage
 from backends.logs.diagnosis import CANDIDATES, diagnose, period
 from backends.logs.fence_agents import find_fencing_error
 from backends.logs.parser import LineParser
-from backends.logs.reader import secret_mask
 from backends.model.cluster import Cluster, Failure, NodeKind
 from backends.model.errors import VmferryError
 from backends.model.failures import FailedOperation, OperationError
 from backends.model.logs import Gap, Level, LogLine, LogRequest, Source
 from backends.model.replace import replace
+from backends.pacemaker.secrets import masked
 
 ReadLog = Callable[[str, LogRequest], Awaitable[Sequence[str]]]
 """Returns what `script` prints on a node. Raises `VmferryError`."""
@@ -47,17 +47,16 @@ async def explain_failures(
         return ()
     read = partial(_read_log, backend)
     members = [node.name for node in state.nodes if node.kind is NodeKind.MEMBER]
-    return await find_errors(read, operations, members, await secret_mask(backend))
+    return await find_errors(read, operations, members)
 
 
 async def explain_fencing(backend: Backend, target: str, ended: float) -> str | None:
     """Return the fence agent's error in a fencing that failed at that time. Raises nothing."""
-    read, mask = partial(_read_log, backend), await secret_mask(backend)
+    read = partial(_read_log, backend)
     nodes = [node for node in list_members(backend.cluster) if node != target]
     tries = (FailedOperation(target, "fence", node, ended - _FENCING_S, ended) for node in nodes)
     logs = await asyncio.gather(*(_read(read, each.node, [each]) for each in tries))
-    error = find_fencing_error(target, [line for lines, _ in logs for line in lines])
-    return error and mask(error)
+    return find_fencing_error(target, [line for lines, _ in logs for line in lines])
 
 
 async def _read_log(backend: Backend, node: str, request: LogRequest) -> Sequence[str]:
@@ -91,19 +90,16 @@ def _operation(failure: Failure, cluster: Cluster) -> FailedOperation:
 
 
 async def find_errors(
-    read: ReadLog,
-    operations: Sequence[FailedOperation],
-    members: Sequence[str],
-    mask: Callable[[str], str],
+    read: ReadLog, operations: Sequence[FailedOperation], members: Sequence[str]
 ) -> tuple[OperationError, ...]:
     """The error of each operation, with one request for each node. `members`: the nodes that are
-    not remote. `mask` removes secrets."""
+    not remote."""
     by_node: dict[str, list[FailedOperation]] = {}
     for operation in operations:
         for node in {*operation.nodes, *(() if operation.node in members else members)}:
             by_node.setdefault(node, []).append(operation)
     logs = await asyncio.gather(*(_read(read, *each) for each in sorted(by_node.items())))
-    lines = [replace(line, text=mask(line.text)) for some, _ in logs for line in some]
+    lines = [line for some, _ in logs for line in some]
     gaps = [gap for _, some in logs for gap in some]
     return tuple(diagnose(operation, lines, gaps) for operation in operations)
 
@@ -135,4 +131,4 @@ async def _read(
     for remark in (text for text in raw if text.startswith("#:")):
         coverage.note(remark)
     during = [line for line in lines if any(since <= line.at <= until for since, until in periods)]
-    return during, list(coverage.unread())
+    return [replace(line, text=masked(line.text)) for line in during], list(coverage.unread())

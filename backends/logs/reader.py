@@ -6,13 +6,11 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from itertools import count
 
 from msgspec import Struct
 
 from backends.aio.race import cancel
-from backends.aio.threads import run_in_thread
 from backends.analysis.clocks import CLOCK, ClockOffset, clock_offset, likely_offsets
 from backends.backend import Backend
 from backends.logs.coverage import Coverage
@@ -23,7 +21,7 @@ from backends.model.errors import BadAnswer, VmferryError
 from backends.model.logs import LONGEST_TEXT, Gap, LogLine, LogRequest, Source
 from backends.model.names import resolve
 from backends.model.replace import replace
-from backends.pacemaker.secrets import masked, masker
+from backends.pacemaker.secrets import masked
 
 EVERY_S = 0.25
 """How often new lines are handed on."""
@@ -75,9 +73,9 @@ async def read_logs(
     cancelled. `may_drop`: drop the oldest lines if they come faster than they can be parsed."""
     if not nodes:
         return
-    offsets, mask = await asyncio.gather(_offsets(backend, nodes), secret_mask(backend))
+    offsets = await _offsets(backend, nodes)
     readers = [
-        _NodeReader(backend, node, request, offsets.get(node, 0.0), mask, may_drop=may_drop)
+        _NodeReader(backend, node, request, offsets.get(node, 0.0), may_drop=may_drop)
         for node in nodes
     ]
     tasks = [asyncio.create_task(reader.run()) for reader in readers]
@@ -106,13 +104,6 @@ async def read_logs(
             task.result()
     finally:
         await cancel(*tasks)
-
-
-async def secret_mask(backend: Backend) -> Callable[[str], str]:
-    """What removes secrets from a line: also those of the CIB, if that can be read."""
-    with suppress(VmferryError):
-        return await run_in_thread(masker, await backend.configuration())
-    return masked
 
 
 async def _offsets(backend: Backend, nodes: Sequence[str]) -> Mapping[str, float]:
@@ -151,7 +142,6 @@ class _NodeReader:
         node: str,
         request: LogRequest,
         ahead_s: float,
-        mask: Callable[[str], str],
         *,
         may_drop: bool,
     ) -> None:
@@ -159,7 +149,6 @@ class _NodeReader:
         self._node = node
         self._request = _for_node(request, backend.cluster, node)
         self._ahead_s = ahead_s
-        self._mask = mask
         self._may_drop = may_drop
         self._parser, self._coverage = self._begin(self._request)
         self._began_at = self._last_at = request.since
@@ -256,7 +245,7 @@ class _NodeReader:
                 self._coverage.note(text)
             elif line and self._wants(line) and self._duplicates.is_new(text.split(":")[0], line):
                 self._last_at = max(self._last_at, line.at)
-                yield replace(line, text=_shorten(self._mask(line.text)))
+                yield replace(line, text=_shorten(masked(line.text)))
 
     def _wants(self, line: LogLine) -> bool:
         request = self._request

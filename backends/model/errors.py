@@ -30,6 +30,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from backends.model.concealment import conceal
 from backends.model.text import count_colons
 
 
@@ -40,10 +41,10 @@ class VmferryError(Exception):
     """After a failed migration, the sentence that says where its guest is. It is shown last."""
 
     def __init__(self, what: str, *, where: str | None = None, fix: str | None = None) -> None:
-        self.what = what
+        self.what = conceal(what)
         self.where = where
-        self.fix = fix
-        super().__init__(what)
+        self.fix = fix and conceal(fix)
+        super().__init__(self.what)
 
     @property
     def text(self) -> str:

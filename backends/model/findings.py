@@ -10,7 +10,9 @@ from functools import cached_property
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import force_setattr
 
+from backends.model.concealment import conceal
 from backends.model.huge_pages import PageBudget
 from backends.model.impact import CANNOT_RUN, DATA_UNKNOWN, Effect, Impact, Start, Stop
 from backends.model.loss import Loss
@@ -156,6 +158,9 @@ class Fix(msgspec.Struct, frozen=True):
     restarts: bool = False
     """Whether it restarts a running VM."""
 
+    def __post_init__(self) -> None:
+        force_setattr(self, "lines", tuple(map(conceal, self.lines)))
+
     @classmethod
     def of(cls, *commands: Command, restarts: bool = False) -> tuple[Fix, ...]:
         """Fixes that vmferry can apply itself."""
@@ -235,6 +240,8 @@ class Finding(msgspec.Struct, frozen=True):
     def __post_init__(self) -> None:
         if self.impact is _UNSTATED and self.state in TROUBLE:
             raise TypeError(f"the finding {self.check!r} does not state its impact")
+        force_setattr(self, "seen", conceal(self.seen))
+        force_setattr(self, "why", conceal(self.why))
 
     @classmethod
     def of_silence(cls, seen: str, node: str | None = None, vms: tuple[str, ...] = ()) -> Finding:

@@ -8,8 +8,10 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from msgspec import Struct
+from msgspec.structs import force_setattr
 
 from backends.model.cluster import CibVersion
+from backends.model.concealment import conceal
 from backends.model.meaning import Meaning, Verb
 from backends.model.replace import replace
 
@@ -44,9 +46,12 @@ class Command(Struct, frozen=True, omit_defaults=True):
     """A domain's definition. It may have secrets, so plans mask it, and no journal has it."""
     meaning: Meaning = _NO_MEANING
 
+    def __post_init__(self) -> None:
+        force_setattr(self, "purpose", conceal(self.purpose))
+
     def __str__(self) -> str:
-        """Return the command line, quoted for a shell."""
-        return shlex.join(self.argv)
+        """Return the command line for people, quoted for a shell. Only `argv` has its secrets."""
+        return shlex.join(map(conceal, self.argv))
 
     @property
     def name(self) -> str:

@@ -15,6 +15,7 @@ from hashlib import sha256
 
 from msgspec import Struct
 
+from backends.model.concealment import REDACTED
 from backends.model.findings import Probe, ProbeResult
 from backends.model.plan import Command
 
@@ -73,6 +74,12 @@ def start_update(node: str, update: str, log: str) -> Command:
 def is_update_process(line: str) -> bool:
     """Return whether this line of `ps` shows a running update."""
     return f"{_WRAPPER[-1]} vmferry-update " in line
+
+
+def drop_update(text: str) -> str:
+    """Cut a text where it begins to quote the site's update command, which may have any secret."""
+    start, mark, _ = text.partition(" vmferry-update ")
+    return f"{start}{mark}{REDACTED}" if mark else text
 
 
 def probe_update(log: str, offset_bytes: int) -> Probe:

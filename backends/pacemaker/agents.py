@@ -59,6 +59,11 @@ class Agents:
         meanings = self._named[agent].meanings if agent in self._named else {}
         return {meanings.get(name, name): value for name, value in meant.items()}
 
+    def list_named_parameters(self, agent: str | None = None) -> set[str]:
+        """The parameters that are read under this agent's own names; `None`: under any agent's."""
+        named = (each for each in self._named.values() if agent in (None, each.name))
+        return {name for each in named for name in (each.domain, *each.meanings.values()) if name}
+
     def config_file(self, agent: str, given: Mapping[str, str]) -> str | None:
         """The path of the domain's XML. Its `<name>` is the domain's name, whatever the VM's id."""
         return self.parameters(agent, given).get("config")

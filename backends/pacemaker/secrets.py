@@ -1,5 +1,8 @@
-"""Removes secrets, such as the passwords of fence devices, from everything that is shown or saved.
-Pure.
+"""Removes secrets, such as the passwords of fence devices, from text that enters vmferry.
+
+Whoever parses a CIB calls `learn_secrets`, and whoever takes in free text calls `masked` before it
+is quoted, cut or escaped. The secrets are remembered for the whole process, since `--log` and
+tracebacks belong to no cluster. The CIB itself stays as it is, for the scheduler and for writes.
 
 The names are those that `crm_report` masks (`passw.*`), and others with the same meaning. Ids,
 names and paths are never masked, so that masking changes no answer.
@@ -8,14 +11,13 @@ names and paths are never masked, so that masking changes no answer.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Iterable
+from threading import Lock
 from typing import cast
 
 from lxml import etree
 
-from backends.pacemaker.xml import parse
-
-REDACTED = "******"
+from backends.model.concealment import LOGIN, REDACTED, redact, set_concealed
 
 _A_TIME = r"[\w.-]{0,30}\s{0,9}[=:]\s{0,9}\d+\b"
 """In Corosync's configuration `token` is a time, and followed by this."""
@@ -58,7 +60,7 @@ _SPELT = tuple(
             rf"\bipmitool\s[^\n]{{0,999}}?(?<=\s)(?-i:-{option})\s{{1,9}}{_VALUE}"
             for option in "ky"
         ),
-        r"""://[^\s/:\["']{0,99}:(?!\d{1,5}/)(?P<secret>[^\s@]{1,999}(?:@[^\s/@]{0,99}){0,9})@""",
+        LOGIN,
         rf"\bcurl\s[^\n]{{0,999}}?(?:-u|--user)\s{{1,9}}[^\s:]{{1,99}}:{_VALUE}",
         rf"\buser(?:name)?=[^\s,%]{{1,99}}%{_VALUE}",
         rf"\b(?:bearer|authorization:\s{{0,9}}(?:basic|token))\s{{1,9}}{_VALUE}",
@@ -78,22 +80,31 @@ _FREE_TEXT = re.compile(
     r"""|(<qemu:\w+\s[^>]*?value=['"])(?:(?<=')[^']*|[^"]*)"""
 )
 """Where sites pass credentials to a guest or to QEMU. libvirt hides only its own."""
-_SHORTEST = 4
+SHORTEST = 4
 """Shorter secrets are not searched for elsewhere: they would match parts of ordinary words."""
 _PLAIN = re.compile(r"[A-Z]?[a-z]+|[A-Z]+|\d+[a-z]{0,3}")
 """A word, a number or a duration. Such a secret is searched for only as a whole word."""
 _COMMON = re.compile(
     r"\*+|\d{1,5}|true|false|error|warning|notice|info|failed|timeout|start(ed)?|stop(ped)?|monitor"
-    r"|running|shutdown|reboot|destroyed|crashed|cluster|pacemaker|corosync|libvirt|qemu|snmp",
+    r"|running|shutdown|reboot|destroyed|crashed|cluster|pacemaker|corosync|libvirt|qemu|snmp"
+    r"|password",
     re.IGNORECASE,
 )
 """These mean something in the logs of every cluster, and are not searched for elsewhere."""
+_SPELLINGS = {
+    "&": "&(?:amp;)?",
+    "<": "(?:<|&lt;)",
+    ">": "(?:>|&gt;)",
+    "\\": r"\\{1,8}",
+    " ": r"\s{1,9}",
+    **dict.fromkeys("'\"", r"""(?:&quot;|&apos;|['"\\]{1,40})"""),
+}
+"""How a character may look after XML, a shell or Python has quoted it."""
 _PATH = re.compile(r"([\w.,:-]+:)?/[^\s@?]*")
-_PROSE = ("description", "exit-reason")
-_FREE = frozenset({*_PROSE, "value", "options", "run-command"})
+_FREE = frozenset({"description", "exit-reason", "value", "options", "run-command"})
 """The attributes that may hold a secret. The last two are those of a bundle's container."""
-_USED = frozenset({"attribute", "score-attribute", "node-attribute"})
-"""The attributes with which rules and constraints name an attribute of a node."""
+_USED = frozenset({"attribute", "score-attribute", "node-attribute", "target-attribute"})
+"""The attributes with which rules, constraints and fencing levels name an attribute of a node."""
 _NAMING = re.compile(r"name|user|login|host|addr|^ip|device")
 """Parameters whose values are names or addresses."""
 
@@ -101,8 +112,8 @@ _NAMING = re.compile(r"name|user|login|host|addr|^ip|device")
 class Secrets:
     """The secrets of the CIBs that it has learned, and what must stay readable in them."""
 
-    def __init__(self, *cibs: etree._Element) -> None:
-        self._found: set[str] = set()
+    def __init__(self) -> None:
+        self.found: set[str] = set()
         self._public: set[str] = set()
         """Ids, names, paths and plain values. A secret that is among them stays there."""
         self._names: set[str] = set()
@@ -110,14 +121,13 @@ class Secrets:
         self._in_rules: set[str] = set()
         """The attributes of nodes that the scheduler compares."""
         self._anywhere: re.Pattern[str] | None = None
-        for cib in cibs:
-            self.learn(cib)
+        self._scanned: set[tuple[str | None, str | None]] = set()
 
     def learn(self, cib: etree._Element) -> None:
         for element in cib.iter("primitive", "group", "clone", "node", "node_state"):
-            self._names.update(filter(_SECRET.search, map(element.get, ("id", "uname"), ("", ""))))
-        for element in cib.iter("expression", "rule", "rsc_colocation"):
-            self._in_rules.update(filter(None, map(element.get, _USED)))
+            if names := set(filter(_SECRET.search, map(element.get, ("id", "uname"), ("", "")))):
+                self._names = self._names | names  # Another thread may be reading the old set.
+        self.learn_rules(cib)
         settings = set()
         for element in cib.iter(etree.Element):
             for key, value in cast("list[tuple[str, str]]", element.items()):
@@ -128,15 +138,33 @@ class Secrets:
                 elif value and element.tag == "nvpair":
                     settings.add((_section(element), element.get("name", ""), value))
                 elif value:
-                    self._found |= self._find(value)
+                    self.found |= self._find(value)
         for section, name, value in settings:
             if _is_secret(name, value):
-                self._found.add(value)
+                self.found.add(value)
             elif spelt := self._find(_label(name) + value):
-                self._found |= spelt
+                self.found |= spelt
             elif section != "instance_attributes" or _is_public(name, value):
                 self._public.add(value)
-        self._anywhere = self._pattern(self._found)
+        self._anywhere = self.compile(self.found)
+
+    def learn_rules(self, cib: etree._Element) -> None:
+        self._in_rules |= list_attributes_in_rules(cib)
+
+    def scan(self, cib: etree._Element) -> bool:
+        """Return whether this CIB has anything to learn. Only what differs from the CIB of the last
+        call is examined, so this takes a fraction of the time of `learn`."""
+        elements = cib.iter("nvpair", "recipient")
+        settings = {(each.get("name"), each.get("value")) for each in elements}
+        settings |= {(None, each.get("description")) for each in cib.iter("primitive")}
+        new, self._scanned = settings - self._scanned, settings
+        for name, value in ((name or "", value) for name, value in new if value):
+            found = {value} if _is_secret(name, value) else self._find(_label(name) + value)
+            if not found <= self.found:
+                return True
+        elements = cib.iter("primitive", "node")
+        names = {each.get("uname") or each.get("id", "") for each in elements}
+        return any(map(_SECRET.search, names - self._names))
 
     def is_decisive(self, element: etree._Element) -> bool:
         """Whether the scheduler places resources by this element's value, whatever its name."""
@@ -153,33 +181,25 @@ class Secrets:
 
     def mask(self, text: str) -> str:
         """The text without these secrets, those that it spells out, and repetitions of both."""
-        if self._anywhere is not None:
-            text = self._anywhere.sub(REDACTED, text)
+        text = self.mask_repeats(text)
         found = self._find(text)
         if not found:
             return text
-        if repeated := self._pattern(found):
+        if repeated := self.compile(found):
             text = repeated.sub(REDACTED, text)
         for spelt in _SPELT:
             text = spelt.sub(self._redact, text)
         return text
+
+    def mask_repeats(self, text: str) -> str:
+        """The text without these secrets."""
+        return text if self._anywhere is None else self._anywhere.sub(REDACTED, text)
 
     def mask_value(self, name: str, value: str) -> str:
         """The value of a parameter or an option, without secrets."""
         if _is_secret(name, value):
             return REDACTED
         return self.mask(_label(name) + value).removeprefix(_label(name))
-
-    def mask_attribute(self, name: str, value: str) -> str:
-        """Like `mask_value`, for an attribute of a node."""
-        return value if name in self._in_rules else self.mask_value(name, value)
-
-    def mask_prose(self, cib: etree._Element) -> None:
-        """Mask descriptions and exit reasons, which mean nothing to the scheduler."""
-        for element in cib.iter(etree.Element):
-            for key in _PROSE:
-                if text := element.get(key):
-                    element.set(key, self.mask(text))
 
     def _find(self, text: str) -> set[str]:
         folded = text.casefold()
@@ -199,23 +219,34 @@ class Secrets:
         return any(label.startswith(name) for name in self._names)
 
     def _redact(self, match: re.Match[str]) -> str:
-        if self._is_harmless(match):
-            return match[0]
-        start, end = (place - match.start() for place in match.span("secret"))
-        return f"{match[0][:start]}{REDACTED}{match[0][end:]}"
+        return match[0] if self._is_harmless(match) else redact(match)
 
-    def _pattern(self, secrets: set[str]) -> re.Pattern[str] | None:
+    def compile(self, secrets: Iterable[str]) -> re.Pattern[str] | None:
         """Return what finds repetitions of these secrets, if any can be told from other text."""
         public, patterns = "\n".join(self._public), []
-        for secret in sorted(secrets, key=len, reverse=True):
-            if len(secret) < _SHORTEST or _COMMON.fullmatch(secret):
-                continue
-            pattern = re.escape(secret)
-            if _PLAIN.fullmatch(secret):
-                pattern = rf"(?<![^\W_])(?<!--){pattern}(?![^\W_])"
+        for secret in sorted(filter(is_searchable, secrets), key=len, reverse=True):
+            pattern = build_pattern(secret)
             if secret not in public or not re.search(pattern, public):
                 patterns.append(pattern)
         return re.compile("|".join(patterns)) if patterns else None
+
+
+def is_searchable(secret: str) -> bool:
+    """Return whether a secret differs enough from the words of every log."""
+    return len(secret) >= SHORTEST and not _COMMON.fullmatch(secret)
+
+
+def build_pattern(secret: str, between: str = "") -> str:
+    """Return a pattern for a secret, however it is quoted. `between`: a pattern for what may stand
+    between its characters."""
+    pattern = between.join(_SPELLINGS.get(each) or re.escape(each) for each in secret)
+    return rf"(?<![^\W_])(?<!--){pattern}(?![^\W_])" if _PLAIN.fullmatch(secret) else pattern
+
+
+def list_attributes_in_rules(cib: etree._Element) -> set[str]:
+    """Return the attributes of nodes on which a decision of the scheduler or the fencer depends."""
+    elements = cib.iter("expression", "rule", "rsc_colocation", "fencing-level")
+    return {name for element in elements for name in map(element.get, _USED) if name}
 
 
 def _is_secret(name: str, value: str) -> bool:
@@ -237,14 +268,40 @@ def _label(name: str) -> str:
     return "snmp " if "snmp" in name or "trap" in name else ""
 
 
-def masker(cib: bytes) -> Callable[[str], str]:
-    """Like `masked`, as a function that also removes the secrets of a CIB. Raises `BadAnswer`."""
-    return Secrets(parse(cib, "cibadmin")).mask
+_known = Secrets()
+_learning = Lock()
+
+
+def learn_secrets(cib: etree._Element) -> None:
+    """Remember the secrets of this CIB. Earlier ones stay: a log may repeat a former password."""
+    with _learning:
+        if _known.scan(cib):
+            _known.learn(cib)
+            set_concealed(_known.compile(s for s in _known.found if not _PLAIN.fullmatch(s)))
+
+
+def forget_secrets() -> None:
+    """Begin again, as a new process would."""
+    global _known
+    _known = Secrets()
+    set_concealed(None)
 
 
 def masked(text: str) -> str:
-    """The text without the secrets that it contains itself, and without repetitions of them."""
-    return Secrets().mask(text)
+    """The text without the secrets of the CIB, those that it spells out, and their repetitions."""
+    return text and _known.mask(text)
+
+
+def mask_value(name: str, value: str) -> str:
+    """Like `masked`, for the value of a parameter, an attribute or an option."""
+    return _known.mask_value(name, value)
+
+
+def mask_stderr(stderr: bytes) -> bytes:
+    """Remove only the secrets of the CIB. The patterns would also hit messages that are parsed,
+    such as `secret-vm.xml: No such file`."""
+    text = stderr.decode(errors="surrogateescape")
+    return _known.mask_repeats(text).encode(errors="surrogateescape")
 
 
 def redact_xml(text: str) -> str:

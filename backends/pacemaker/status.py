@@ -19,6 +19,7 @@ from backends.model.fencings import is_uptime
 from backends.model.resources import FailCount
 from backends.pacemaker import xml_repair
 from backends.pacemaker.config.nvpairs import score_of
+from backends.pacemaker.secrets import masked
 from backends.pacemaker.xml import flag, number, parse, truth
 
 NOT_CONNECTED = 102
@@ -183,7 +184,7 @@ contain underscores and the names of tasks."""
 
 def _parse_failure(element: etree._Element) -> Failure:
     resource, task = _split_operation_key(element.get("op_key", ""), element.get("task"))
-    reason = xml_repair.in_words(element.get("exitreason", ""))
+    reason = masked(xml_repair.in_words(element.get("exitreason", "")))
     return Failure(
         resource=element.get("id") or resource,
         node=element.get("node", ""),
@@ -214,7 +215,7 @@ def _parse_fencing(element: etree._Element) -> Fencing:
         status=element.get("status") or element.get("state") or "pending",
         completed=completed,
         at=None if is_uptime(completed) else moment(completed),
-        reason=element.get("exit-reason", ""),
+        reason=masked(element.get("exit-reason", "")),
     )
 
 

@@ -15,9 +15,10 @@ class _WithoutSecrets(logging.Formatter):
     """asyncssh logs each command that it sends."""
 
     def format(self, record: logging.LogRecord) -> str:
-        from backends.pacemaker.secrets import masked  # late: few commands write a log
+        from backends.model.update import drop_update  # late: few commands write a log
+        from backends.pacemaker.secrets import masked
 
-        return masked(super().format(record))
+        return masked(drop_update(super().format(record)))
 
 
 class _LogFile(logging.FileHandler):

@@ -21,6 +21,7 @@ from backends.aio.worker import WorkerThread
 from backends.clusters.hypervisor.event_loop import run_event_loop
 from backends.command_log import timed
 from backends.model.errors import NotPermitted, Unreachable, VmferryError
+from backends.pacemaker.secrets import masked
 
 T = TypeVar("T")
 
@@ -167,12 +168,13 @@ class LibvirtConnection:
         return self._connection
 
     def _failure(self, error: libvirt.libvirtError) -> VmferryError:
+        said = masked(str(error))
         if error.get_error_code() in _NOT_PERMITTED:
             fix = "use --sudo, log in as root, or add the login to the group libvirt"
-            return NotPermitted(f"libvirt refuses this login: {error}", where=self._node, fix=fix)
-        if "client socket is closed" in str(error):  # Its code is that of any internal error.
+            return NotPermitted(f"libvirt refuses this login: {said}", where=self._node, fix=fix)
+        if "client socket is closed" in said:  # Its code is that of any internal error.
             return Unreachable("the connection to libvirt was lost", where=self._node)
-        return Unreachable(f"libvirt: {error}", where=self._node)
+        return Unreachable(f"libvirt: {said}", where=self._node)
 
     def _gone(self) -> Unreachable:
         return Unreachable("the connection to libvirt is closed", where=self._node)

@@ -12,6 +12,7 @@ from backends.model.effects import is_patch
 from backends.model.errors import CommandFailed, NotPermitted, Outdated
 from backends.model.plan import Command
 from backends.pacemaker import acls
+from backends.pacemaker.secrets import masked
 from backends.writer import CommandResult, Writer
 
 WRITE_TIMEOUT_S = 30.0
@@ -49,7 +50,7 @@ class LiveWriter(Writer):
         self._pacemaker_watcher.look()
         if answer.exit_status == 0:
             return answer
-        said = " ".join(answer.stderr.decode(errors="replace").split())
+        said = " ".join(masked(answer.stderr.decode(errors="replace")).split())
         if host.uses_sudo and "ermission denied" in said:
             raise NotPermitted(
                 f"{command.name} was denied even with sudo: {said}",

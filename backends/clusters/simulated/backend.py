@@ -36,6 +36,8 @@ from backends.model.findings import Facts, Probe
 from backends.model.logs import LogRequest
 from backends.model.plan import Action, Command, FailedOperation, Prediction, Transition
 from backends.model.replace import replace
+from backends.pacemaker.secrets import learn_secrets
+from backends.pacemaker.xml import parse
 from backends.writer import Writer
 
 if TYPE_CHECKING:
@@ -99,6 +101,7 @@ class SimulatedBackend(Backend):
         with self.commands.record(node, "crm_mon --one-shot --output-as=xml") as recorder:
             await self.pause(_COMMAND_S)
             recorder.exit_status = 0
+        learn_secrets(parse(await self.general_configuration(), "cibadmin"))
         self._states.reopen()
         self._states.publish(self.world.cluster())
         self._looked_at = time.monotonic()

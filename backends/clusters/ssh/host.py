@@ -30,6 +30,7 @@ from backends.model.errors import (
 )
 from backends.model.failures import cite
 from backends.model.replace import replace
+from backends.pacemaker.secrets import mask_stderr
 
 LEEWAY_S = 5.0
 """By how much the time limit of a command on its node exceeds the timeout here."""
@@ -166,7 +167,8 @@ class Host(ABC):
         answer = await self._run(
             argv, stdin, timeout_s, self._sudo, self._sudo_password, writes=writes, packs=packs
         )
-        return await self._judged_by_sudo(argv, answer)
+        answer = await self._judged_by_sudo(argv, answer)
+        return replace(answer, stderr=mask_stderr(answer.stderr))
 
     async def _run(
         self,
@@ -270,7 +272,7 @@ class Host(ABC):
                     stderr = drop_warnings(errors.kept)
                     await self._judged_by_sudo(argv, CommandResult(status, b"", stderr))
                     if status:
-                        said = cite(as_line(stderr)) or "no output"
+                        said = cite(as_line(mask_stderr(stderr))) or "no output"
                         raise CommandFailed(
                             f"{argv[0]} ended with exit code {status} ({said})", where=self.name
                         )

@@ -20,7 +20,7 @@ from backends.pacemaker.cib import failures
 from backends.pacemaker.cib.parser import Cib, parse_cib
 from backends.pacemaker.config.resolver import ResolvedConfig
 from backends.pacemaker.dates import Clock
-from backends.pacemaker.secrets import Secrets
+from backends.pacemaker.secrets import list_attributes_in_rules, mask_value
 from backends.pacemaker.xml import cib_author, number, parse, truth
 
 _FAIL_COUNT = b"fail-count-"
@@ -80,8 +80,6 @@ def read_input(
     root = parse(data, what)
     if root.tag != "cib":
         raise BadAnswer(f"{what} contains <{root.tag}>, not a CIB")
-    secrets = Secrets(root)
-    secrets.mask_prose(root)
     text = etree.tostring(root)
     names = {n.get("id"): n.get("uname") for n in root.iterfind("configuration/nodes/node")}
     at = now if file is None else _decided_at(root, file)
@@ -102,7 +100,7 @@ def read_input(
         maintenance=truth(configured.options.get("maintenance-mode")) is True,
         stops_all=truth(configured.options.get("stop-all-resources")) is True,
         node_states=node_states(configured),
-        attributes=_attributes(configured, secrets),
+        attributes=_attributes(configured),
         tickets=dict(_tickets(root)),
         configuration=configuration,
         barred=dict(_barred(configured)) if _FAIL_COUNT in text else {},
@@ -132,10 +130,11 @@ _OF_PACEMAKER = (
 _HEALTH = "#health"
 
 
-def _attributes(configured: ResolvedConfig, secrets: Secrets) -> dict[str, dict[str, str]]:
+def _attributes(configured: ResolvedConfig) -> dict[str, dict[str, str]]:
+    in_rules = list_attributes_in_rules(configured.root)
     return {
         name: {
-            key: secrets.mask_attribute(key, value)
+            key: value if key in in_rules else mask_value(key, value)
             for key, value in node.attributes.items()
             if key.startswith(_HEALTH) or not key.startswith(_OF_PACEMAKER)
         }

@@ -1,4 +1,4 @@
-"""Pack a cluster's records into an archive without passwords, in crm_report's layout.
+"""Pack a cluster's records into an archive without secrets, in crm_report's layout.
 
 ::
 
@@ -18,7 +18,8 @@ import io
 import json
 import re
 import tarfile
-from collections.abc import Callable, Iterator, Sequence
+import zlib
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from itertools import groupby, pairwise
 from typing import Literal
@@ -37,7 +38,7 @@ from backends.model.errors import VmferryError
 from backends.model.explanation import BEFORE_S
 from backends.model.logs import Level, LogRequest
 from backends.model.text import with_reason
-from backends.pacemaker.xml import parse
+from backends.model.update import drop_update
 
 _AT_ONCE = 50
 _JOURNAL = re.compile(r"(?:#:\w+ )?journal:(?=\{)")
@@ -55,7 +56,7 @@ class ArchiveWriter:
         self.missing: list[str] = []
         self._record = record
         self._files: dict[str, tuple[bytes, float | None]] = {}
-        self._mask = ArchiveMask()
+        self._mask = ArchiveMask(record.agents)
 
     async def pack(self, markdown: str, since: float, suffix: str) -> bytes:
         """Return the archive, compressed as `suffix` says. Raises what `present` raises."""
@@ -66,8 +67,9 @@ class ArchiveWriter:
         # If nothing has happened to a VM since then, `why` searches so many older inputs.
         older = sum(file.at <= since for file in record.files)
         files = record.files[max(0, older - 1 - MOST_FILES) :]
-        self._mask.secrets.learn(parse(cib, "cibadmin"))
-        await self._add_inputs(files)
+        self._mask.learn_rules(cib)
+        await self._add_inputs(await self._fetch_inputs(files))
+        masked_cib = await run_in_thread(self._mask.mask_xml, cib, now)
         with self._noting("the fencing history"):
             history = (await record.site.ask(None, fencings.HISTORY)).stdout
             self._add(contents.FENCING_HISTORY, self._mask.mask_xml(history, now))
@@ -82,8 +84,8 @@ class ArchiveWriter:
             self.missing.append(with_reason(f"the records of {node} were not collected", why))
         self.missing = [mask(each) for each in self.missing]
         manifest = contents.Manifest(contents.FORMAT, now, domains, tuple(self.missing))
-        self._add("report.md", mask(markdown).encode())
-        self._add(f"{present.dc or record.nodes[0]}/cib.xml", self._mask.mask_xml(cib, now))
+        self._add("report.md", self._mask.mask_markdown(markdown).encode())
+        self._add(f"{present.dc or record.nodes[0]}/cib.xml", masked_cib)
         self._add(contents.MANIFEST, msgspec.json.encode(manifest))
         return await run_in_thread(self._tar, now, suffix)
 
@@ -97,7 +99,9 @@ class ArchiveWriter:
         except VmferryError as error:
             self.missing.append(with_reason(f"{what} could not be collected", error.what))
 
-    async def _add_inputs(self, files: Sequence[PeFile]) -> None:
+    async def _fetch_inputs(self, files: Sequence[PeFile]) -> dict[PeFile, bytes]:
+        """Return the inputs compressed, since all are kept until the mask knows all rules."""
+        fetched = {}
         for node, of_node in groupby(files, key=lambda file: file.node):
             own = list(of_node)
             for start in range(0, len(own), _AT_ONCE):
@@ -106,9 +110,16 @@ class ArchiveWriter:
                     with self._noting(f"{file.name} of {node}"):
                         if isinstance(text, VmferryError):
                             raise text
-                        masked = await run_in_thread(self._mask.mask_xml, text, file.at)
-                        data = await run_in_thread(bz2.compress, masked)
-                        self._add(f"{node}/pengine/{file.name}", data, file.at)
+                        await run_in_thread(self._mask.learn_rules, text)
+                        fetched[file] = await run_in_thread(zlib.compress, text, 1)
+        return fetched
+
+    async def _add_inputs(self, inputs: Mapping[PeFile, bytes]) -> None:
+        for file, packed in inputs.items():
+            with self._noting(f"{file.name} of {file.node}"):
+                masked = await run_in_thread(self._mask.mask_xml, zlib.decompress(packed), file.at)
+                data = await run_in_thread(bz2.compress, masked)
+                self._add(f"{file.node}/pengine/{file.name}", data, file.at)
 
     async def _add_logs(
         self,
@@ -148,10 +159,10 @@ def _mask_line(line: str, mask: Callable[[str], str]) -> str:
     """A line of the journal is JSON, in which a password may be escaped or be a list of bytes."""
     start = _JOURNAL.match(line)
     if start is None:
-        return mask(line)
+        return mask(drop_update(line))
     with suppress(ValueError, TypeError):
         entry = json.loads(line[start.end() :])
         message = entry.get("MESSAGE") or ""
         text = message if isinstance(message, str) else bytes(message).decode(errors="replace")
-        return start[0] + json.dumps(entry | {"MESSAGE": mask(text)})
+        return start[0] + json.dumps(entry | {"MESSAGE": mask(drop_update(text))})
     return ""

@@ -21,7 +21,7 @@ from backends.pacemaker.cib.editor import without_temporary_settings
 from backends.pacemaker.cib.locations import is_cli_constraint
 from backends.pacemaker.cib.parser import VMResource
 from backends.pacemaker.config.nvpairs import INFINITY, score_of
-from backends.pacemaker.secrets import Secrets
+from backends.pacemaker.secrets import mask_value
 from backends.pacemaker.xml import parse
 
 UTILIZATION = "utilization"
@@ -44,7 +44,7 @@ def configuration_changes(
     if before.configuration == after.configuration:
         return
     old, new = (parse(each.configuration, "a recorded input") for each in (before, after))
-    yield from _Configurations(before, after, author, old, new, Secrets(old, new)).changes()
+    yield from _Configurations(before, after, author, old, new).changes()
 
 
 class _Setting(Struct, frozen=True):
@@ -69,7 +69,6 @@ class _Configurations(Struct, frozen=True):
     author: str | None
     old: etree._Element
     new: etree._Element
-    secrets: Secrets
 
     def changes(self) -> Iterator[Change]:
         yield from self._options()
@@ -112,7 +111,7 @@ class _Configurations(Struct, frozen=True):
 
     def _became(self, name: str, *values: str | None) -> str:
         """Like `_set`, without secrets."""
-        return _set(*(each and self.secrets.mask_value(name, each) for each in values))
+        return _set(*(each and mask_value(name, each) for each in values))
 
     def _option(self, name: str) -> Part:
         """Where a cluster option is set."""

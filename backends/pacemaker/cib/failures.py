@@ -16,6 +16,7 @@ from backends.model.cluster import Obstacle
 from backends.pacemaker.config.nvpairs import INFINITY, score_of
 from backends.pacemaker.config.resolver import Primitive, ResolvedConfig
 from backends.pacemaker.dates import parse_duration, parse_interval
+from backends.pacemaker.secrets import masked
 from backends.pacemaker.xml import number
 
 _Kept = tuple[str, Obstacle]
@@ -144,7 +145,7 @@ def final_failures(node: str, resource: etree._Element) -> Iterator[FinalFailure
     """The final failures in a resource's history on a node."""
     for entry in resource.iterfind("lrm_rsc_op"):
         if (words := _describe_final_failure(entry)) is not None:
-            reason = entry.get("exit-reason")
+            reason = masked(entry.get("exit-reason", ""))
             yield FinalFailure(
                 resource.get("id", "").partition(":")[0],
                 _task(entry),

@@ -16,6 +16,7 @@ from msgspec import Struct
 
 from backends.model.cluster import Operation
 from backends.pacemaker.cib.failures import FinalFailure, final_failures
+from backends.pacemaker.secrets import learn_secrets, masked
 from backends.pacemaker.xml import decoded, number, parse, parse_strictly
 
 _END = b"</lrm_resource>"
@@ -96,14 +97,16 @@ def _split(text: bytes, separator: bytes, start: int) -> Iterator[bytes]:
 
 
 def parse_with_histories(data: bytes, what: str, known: HistoryCache) -> ParsedHistories:
-    """Parses a CIB and its histories. `known`: the histories of an earlier CIB. Raises
-    `BadAnswer`."""
+    """Parses a CIB and its histories, whose exit reasons lose the secrets of that CIB. `known`: the
+    histories of an earlier CIB. Raises `BadAnswer`."""
     parts = split_cib(decoded(data, what))
     if parts is not None:
         with suppress(etree.XMLSyntaxError, ValueError):
             root = parse_strictly(parts.frame)
+            learn_secrets(root)
             return ParsedHistories(root, parse_histories(_nodes(root), parts.cuts, known), parts)
     root = parse(data, what)
+    learn_secrets(root)
     return ParsedHistories(root, list(map(_of_element, root.iterfind("status/node_state"))), None)
 
 
@@ -205,7 +208,7 @@ def _operation(node: str, entry: etree._Element) -> Operation:
         status=status if status is not None else -1,
         at=float(at) if at is not None else None,
         exec_ms=number(entry.get("exec-time")) or 0,
-        exit_reason=entry.get("exit-reason", ""),
+        exit_reason=masked(entry.get("exit-reason", "")),
         source=entry.get("migrate_source"),
         target=entry.get("migrate_target"),
         interval_ms=number(entry.get("interval")) or 0,

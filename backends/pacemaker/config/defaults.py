@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 from backends.model.resources import ChangedOption
 from backends.pacemaker.dates import parse_duration
 from backends.pacemaker.releases import Release
-from backends.pacemaker.secrets import Secrets
+from backends.pacemaker.secrets import mask_value
 from backends.pacemaker.xml import truth
 
 OPTIONS: Mapping[str, tuple[str, str]] = {
@@ -158,8 +158,7 @@ def changed_options(options: Mapping[str, str], release: Release) -> Iterator[Ch
         if name in SET_BY_TOOLS or (default is not None and _is_same(value, default)):
             continue
         _, meaning = OPTIONS.get(RENAMED.get(name, name), ("", _UNKNOWN))
-        shown = Secrets().mask_value(name, value)
-        yield ChangedOption(name, shown, default, meaning)
+        yield ChangedOption(name, mask_value(name, value), default, meaning)
 
 
 def _is_same(value: str, default: str) -> bool:

@@ -40,11 +40,12 @@ def translate_digests(
     for history in old.root.iter("lrm_resource"):
         own = filters.setdefault(history.get("id", "").partition(":")[0], set())
         own.update((counts, op.get(key, "")) for op in history for key, counts in _LISTS)
+    general = _list_general_timeouts(old)
     for was, now in zip(old.primitives(), new.primitives(), strict=True):
         pairs = set(zip(_list_parameters(was), _list_parameters(now), strict=True))
         if all(before == after for before, after in pairs):
             continue
-        ways = product(pairs, _list_timeouts(was), {*_ALWAYS, *filters.get(was.id, ())})
+        ways = product(pairs, _list_timeouts(was, general), {*_ALWAYS, *filters.get(was.id, ())})
         for (before, after), timeout, chosen in ways:
             digests = (_compute(each + timeout, chosen) for each in (before, after))
             yield was.id, dict(zip(*digests, strict=True))
@@ -59,12 +60,15 @@ def _list_parameters(primitive: Primitive) -> Iterator[_Parameters]:
         yield from (tuple({**extra, **own}.items()) for extra in extras)
 
 
-def _list_timeouts(primitive: Primitive) -> set[_Parameters]:
+def _list_general_timeouts(config: ResolvedConfig) -> set[str | None]:
+    pairs = config.root.iterfind("configuration//nvpair")
+    endings = ("timeout", "cluster-delay")
+    return {pair.get("value") for pair in pairs if pair.get("name", "").endswith(endings)}
+
+
+def _list_timeouts(primitive: Primitive, general: set[str | None]) -> set[_Parameters]:
     """The timeout of a recurring operation counts as a parameter."""
-    said = [op.get("timeout") for op in primitive.entries]
-    for pair in primitive.configured.root.iterfind("configuration//nvpair"):
-        if pair.get("name", "").endswith(("timeout", "cluster-delay")):
-            said.append(pair.get("value"))
+    said = general | {op.get("timeout") for op in primitive.entries}
     seconds = filter(None, map(parse_duration, {"20s", *said}))
     return {(), *((("CRM_meta_timeout", str(round(each * 1000))),) for each in seconds)}
 

@@ -18,6 +18,7 @@ from backends.history.report.reader import read_report
 from backends.journal.intents import MoveIntent
 from backends.journal.store import Journal
 from backends.model.errors import Unreachable
+from backends.model.update import start_update
 from support.cli.fixtures import Ended
 from support.cli.still_backend import failing
 from tui.cli.commands import evacuate as _loaded_as_root  # noqa: F401
@@ -175,3 +176,15 @@ def test_an_archive_is_private_can_be_opened_and_is_not_overwritten(
     assert stat.S_IMODE(file.stat().st_mode) == 0o600
     assert vmferry("report", "--archive", str(file), on=backend).code == 2
     assert read_report(file).inputs
+
+
+def test_an_update_is_named_by_its_purpose(vmferry: Callable[..., Ended]) -> None:
+    backend = SimulatedBackend(3, 6, 1, 100, "calm")
+    now = backend.world.state.now
+    intent = MoveIntent(cluster="demo", vm="web1", source="alpha", target="bravo", at=now)
+    entry = Journal.default().create_entry(intent)
+    update = start_update("alpha", "register --activationkey K3y", "/var/log/vmferry/update.log")
+    entry.note("sent", update.purpose, command=str(update), node="alpha")
+    entry.close("done")
+    text = vmferry("report", "-", on=backend).out
+    assert "update alpha" in text and "K3y" not in text

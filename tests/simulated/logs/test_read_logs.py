@@ -167,7 +167,7 @@ async def test_a_log_that_may_not_be_read_says_so_and_the_others_are_read() -> N
 
 async def test_other_tasks_get_their_turn_while_a_flood_is_parsed(monkeypatch) -> None:
     parsed, at_once = [], []
-    monkeypatch.setattr(reading, "masker", lambda _: lambda text: parsed.append(text) or text)
+    monkeypatch.setattr(reading, "masked", lambda text: parsed.append(text) or text)
     async with calm() as backend:
         state = backend.world.state
         for number in range(3000):

@@ -212,3 +212,14 @@ def test_an_archive_of_format_1_still_gives_its_answer(vmferry):
     summary = json.loads(vmferry("why", "db1", "--json", str(file)).out)["summary"]
     assert "was restarted and was down for 10 s" in summary
     assert "because somebody had killed its QEMU process" in summary
+
+
+def test_a_parameter_that_was_added_and_removed_again_restarts_nothing(tmp_path):
+    file, mask = tmp_path / "cib.xml", ArchiveMask()
+    file.write_text(configure(0, 0).replace("migrate_options", "migrateuri").replace("Zq4Zq@", ""))
+    simulate(file, "-S", "-O", file, *(f"--node-up={node}" for node in NODES))
+    before = file.read_text()
+    added = '<nvpair id="pin" name="pin" value="4711"/><nvpair id="web-config"'
+    for text in (before, before.replace('<nvpair id="web-config"', added), before):
+        file.write_bytes(mask.mask_xml(text.encode(), 0))
+        assert ("Restart    web" in decisions(file)) is (text != before)

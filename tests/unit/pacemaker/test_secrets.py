@@ -10,7 +10,8 @@ import pytest
 from backends.history.inputs.transition import read_input
 from backends.history.report.masking import ArchiveMask
 from backends.history.timeline.config import configuration_changes
-from backends.pacemaker.secrets import masked, masker
+from backends.pacemaker.secrets import learn_secrets, masked
+from backends.pacemaker.xml import parse
 
 SECRET = "Zq7-x9Zq"
 
@@ -23,7 +24,11 @@ def pairs(owner, values, kind="instance_attributes"):
 
 
 def cib(**fence):
-    vm = {"config": "/srv/secrets/web.xml", "migrate_options": "--unsafe", "domain_name": "www-1"}
+    vm = {
+        "config": "/srv/secrets/web.xml",
+        "migrate_options": "--unsafe",
+        "migration_user": "www-1",
+    }
     transient = {"fail-count-token-vm#monitor_10000": "2", "master-token-vm": "5", "has_token": "1"}
     return f"""<cib epoch="1" num_updates="0" admin_epoch="0"><configuration>
 <crm_config>{pairs("o", {"cluster-name": "lab-7"}, "cluster_property_set")}</crm_config>
@@ -90,7 +95,7 @@ def test_a_secret_that_only_a_log_has_is_masked(line):
     ],
 )
 def test_a_password_that_equals_something_else_is_masked_only_as_a_password(password):
-    before = cib(password=password, pcmk_host_map="alpha:1;secret2:2", secretfile="/etc/a.secret")
+    before = cib(password=password, pcmk_host_map="alpha:1;secret2:2")
     expected = re.sub(rb'(name="password" value=")[^"]+', rb"\1******", before)
     assert ArchiveMask().mask_xml(before, 0) == expected
 
@@ -107,7 +112,8 @@ def test_a_password_that_equals_something_else_is_masked_only_as_a_password(pass
 )
 @pytest.mark.parametrize("password", ["alpha", "destroyed", "2026"])
 def test_names_and_paths_stay_in_a_log(line, password):
-    assert masker(cib(password=password))(line) == line
+    learn_secrets(parse(cib(password=password), "cibadmin"))
+    assert masked(line) == line
 
 
 def test_a_log_has_no_digest_to_check_guesses_with():
@@ -115,12 +121,12 @@ def test_a_log_has_no_digest_to_check_guesses_with():
 
 
 def test_a_changed_secret_is_an_event_without_its_values_also_in_an_archive():
-    texts = [cib(passwd=each, url=f"https://joe:{each}@a/") for each in ("abc", SECRET)]
+    texts = [cib(passwd=each, remoteuri=f"https://joe:{each}@a/") for each in ("abc", SECRET)]
     mask = ArchiveMask()
     for both in (texts, [mask.mask_xml(each, 0) for each in texts]):
         (change,) = configuration_changes(*(read_input(each, None) for each in both), None)
         assert change.entry.text == (
             "the configuration of f was changed: "
             "its parameter passwd was set to ****** (was ******), "
-            "its parameter url was set to https://joe:******@a/ (was https://joe:******@a/)"
+            "its parameter remoteuri was set to https://joe:******@a/ (was https://joe:******@a/)"
         )

@@ -30,7 +30,8 @@ from backends.model.findings import Report
 from backends.model.report import current_time
 from backends.model.text import with_label
 from backends.model.timeline import Entry, Severity
-from backends.pacemaker.secrets import masker
+from backends.model.update import drop_update
+from backends.pacemaker.secrets import masked
 from tui.cli.context import run, takes_hosts
 from tui.cli.formats.markdown import Material, Sent
 from tui.cli.formats.markdown import report as in_markdown
@@ -144,7 +145,7 @@ async def _gather(backend: Backend, began: float) -> str:
         errors=known.errors,
         other_cib=backend.other_cib,
     )
-    return masker(await backend.configuration())(in_markdown(material))
+    return in_markdown(material)
 
 
 async def _past(
@@ -194,7 +195,12 @@ async def _examined(backend: Backend) -> Report | None:
 
 def _sent(journal: Journal, cluster: Cluster, began: float) -> Sequence[Sent]:
     return [
-        Sent(note.at, note.node, note.command)
+        Sent(note.at, note.node, _describe_command(note.command, note.text))
         for note in journal.notes(cluster)
         if note.command is not None and note.at >= began
     ]
+
+
+def _describe_command(command: str, purpose: str) -> str:
+    """Name an update only by its purpose. Earlier releases have left secrets in the journal."""
+    return masked(command) if drop_update(command) == command else purpose

@@ -28,6 +28,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
+from backends.model.concealment import conceal
 from backends.model.findings import Finding, Fix, State
 from tui.cli.formats.cluster import SCHEMA, Document
 
@@ -90,6 +91,6 @@ def _fix(fix: Fix, finding: Finding) -> Document:
         "file": fix.file,
         "node": fix.node or finding.node,
         "family": fix.family.value,
-        "argv": list(fix.command.argv) if fix.command is not None else None,
+        "argv": [*map(conceal, fix.command.argv)] if fix.command is not None else None,
         "restarts": fix.restarts,
     }

@@ -30,6 +30,7 @@ from backends.operations.workflows.reboot.journal import (
     list_notes,
     read_reboot,
 )
+from backends.pacemaker.secrets import masked
 
 ANSWERS_WITHIN_S = 600.0
 """An update may restart sshd or the network. The update itself has no time limit."""
@@ -146,7 +147,7 @@ class NodeUpdate:
         is_writing = reading.state is UpdateState.RUNNING and bool(reading.output)
         if is_writing or len(reading.output) == CHUNK_BYTES:
             self._unfinished_line = lines.pop()[-CHUNK_BYTES:]
-        for text in filter(None, map(to_plain_text, lines)):
+        for text in filter(None, map(masked, map(to_plain_text, lines))):
             self._run.report(Progress("", Stage.CHANGING, text, node=self._node, is_output=True))
 
     def _say(self, text: str) -> None:
