@@ -16,6 +16,7 @@ from backends.pacemaker.cib.fencing import fence_levels
 from backends.pacemaker.cib.locations import (
     Restriction,
     favoured_nodes,
+    fixed_scores,
     permanent_bans,
     read_restrictions,
 )
@@ -133,6 +134,8 @@ class CibResources(Struct, frozen=True):
     fence_levels: Mapping[str, tuple[tuple[str, ...], ...]] = field(default_factory=dict)
     favoured: Mapping[str, frozenset[str]] = field(default_factory=dict)
     """The nodes that a resource prefers to the others, such as those of its site, by its id."""
+    scores: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
+    """By resource and node, the location scores that depend on no rule."""
 
     def of_agent(self, *agents: str) -> tuple[Resource, ...]:
         """The primitives of these agents, such as `ocf:linbit:drbd`."""
@@ -159,6 +162,7 @@ def parse_configuration(
         dependent=frozenset(_dependent(root, members)),
         fence_levels=fence_levels(configured),
         favoured=favoured_nodes(configured, members),
+        scores=fixed_scores(root, members),
         barred=permanent_bans(configured, members),
         node_utilization={
             node.get("uname", ""): configured.values(node, "utilization")

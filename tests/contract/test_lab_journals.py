@@ -11,10 +11,6 @@ from pathlib import Path
 
 import pytest
 from lxml import etree
-from support.operations.scene import boots, left_behind, living, rebooted, typed
-from support.paths import TESTS
-from support.virtual_clock import virtually
-from support.workflow_helpers import carry_out, confirm_and_run
 
 from backends.clusters.simulated import SimulatedBackend, probes
 from backends.clusters.simulated.state import Guest, MiB
@@ -36,6 +32,10 @@ from backends.pacemaker.cib.overrides import as_records
 from backends.pacemaker.cib.parser import parse_cib
 from backends.pacemaker.cib.patches import apply_patch
 from backends.pacemaker.dates import Clock
+from support.operations.scene import boots, left_behind, living, rebooted, typed
+from support.paths import TESTS
+from support.virtual_clock import virtually
+from support.workflow_helpers import carry_out, confirm_and_run
 
 SAMPLES = TESTS / "samples" / "journals-of-the-lab"
 WITH_PATCHES = ("3b3cbee7", "1f5bfed7", "addf79dc", "badc2839", "b7084998", "13caff92")

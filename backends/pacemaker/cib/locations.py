@@ -193,6 +193,18 @@ def favoured_nodes(
     return found
 
 
+def fixed_scores(
+    root: etree._Element, members: Mapping[str, tuple[str, ...]]
+) -> dict[str, Counter[str]]:
+    """By primitive and node, the sum of the site's scores that depend on no rule."""
+    scores: dict[str, Counter[str]] = {}
+    for location in root.iterfind("configuration/constraints/rsc_location[@node]"):
+        if is_of_site(location) and _role(location) in _EVERY_ROLE:
+            for vm in {vm for name in _subjects(root, location) for vm in members.get(name, ())}:
+                scores.setdefault(vm, Counter())[location.get("node", "")] += _score(location) or 0
+    return scores
+
+
 def unprobed(
     configured: ResolvedConfig, members: Mapping[str, tuple[str, ...]]
 ) -> dict[str, tuple[str, ...]]:

@@ -68,6 +68,8 @@ class ConstraintSchema(Strict):
     node: str | None
     kind: Literal["prefer", "ban"]
     expires: str | None
+    custom: bool
+    score: int | None
 
 
 VMStateSchema = Literal[

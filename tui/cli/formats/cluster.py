@@ -297,6 +297,8 @@ def constraint_document(constraint: Constraint) -> Document:
         "node": constraint.node,
         "kind": constraint.direction.value,
         "expires": constraint.expires,
+        "custom": constraint.kind is not constraint.direction,
+        "score": constraint.score,
     }
 
 

@@ -9,15 +9,18 @@ tells them apart, for plans as well.
 from __future__ import annotations
 
 import shlex
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 
 from backends.analysis.constraints import (
     clearing_all,
+    format_score,
     is_in_force,
     left_over,
+    list_own_bans,
     removing,
     why_on_purpose,
 )
+from backends.analysis.moves.outcome import is_preferred_on
 from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
@@ -38,6 +41,7 @@ def judge(context: CheckContext) -> Iterator[Finding]:
         yield from _of_leftovers(context.cluster, vm)
         yield from _of_preference(context.cluster, vm)
         yield from _on_purpose(vm, context.targets(vm.id))
+        yield from _of_pending_return(vm, context.configuration.scores.get(vm.id, {}))
 
 
 def _of_leftovers(cluster: Cluster, vm: VM) -> Iterator[Finding]:
@@ -135,6 +139,32 @@ def _on_purpose(vm: VM, targets: Collection[str]) -> Iterator[Finding]:
             fixes=tuple(Fix((line,)) for line in _renamed(vm, constraint, node)),
             impact=HARMLESS,
         )
+
+
+def _of_pending_return(vm: VM, scores: Mapping[str, int]) -> Iterator[Finding]:
+    """A guest that cannot migrate live is away from its preferred node, and nothing holds it."""
+    if vm.live_migration.possible is not False or vm.node is None or vm.stickiness is None:
+        return
+    home = max(scores, key=scores.__getitem__, default=vm.node)
+    lead = scores.get(home, 0) - scores.get(vm.node, 0)
+    if home in (vm.node, *(each.node for each in list_own_bans(vm))) or scores[home] <= 0:
+        return
+    if vm.stickiness >= min(lead, INFINITY) or is_preferred_on(vm, vm.node):
+        return
+    cure = "A resource-stickiness above that score keeps it where it is"
+    if scores[home] >= INFINITY:
+        cure = "A score below its resource-stickiness keeps it where it is"
+    yield Finding(
+        Topic.RESOURCE,
+        "stickiness",
+        State.WARNING,
+        f"it prefers {home} with the score {format_score(scores[home])}, "
+        f"and its resource-stickiness is only {vm.stickiness}",
+        f"it cannot migrate live, so Pacemaker will reboot it on {home} as soon as nothing keeps "
+        f"it from there. {cure}",
+        vm=vm.id,
+        impact=HARMLESS,
+    )
 
 
 def _renamed(vm: VM, constraint: Constraint, node: str) -> tuple[str, str]:
