@@ -118,6 +118,7 @@ suite.guests     := --dist load -m guests tests/cluster/operations
 suite.fleet      := -n 0 -m fleet tests/cluster/operations
 suite.stacks     := -n 0 -m stacks -k '$(subst $(COMMA), or ,$(PROFILE))' tests/cluster/stacks
 suite.scheduler  := --dist load tests/system/options tests/system/pacemaker/test_simulate_excerpt.py \
+  tests/system/pacemaker/test_advice.py \
   $(if $(INPUTS),tests/support/pacemaker/moves_of_inputs.py tests/support/history/reasons_of_inputs.py)
 suite.hardware   := -n 0 tests/hardware/recorded_hosts.py
 suite.pythons    := tests/cluster/live/test_commands_end.py tests/system/tui/test_drag.py
@@ -125,7 +126,7 @@ suite.dist       := -m dist tests/cluster/install
 size.incidents   := VMFERRY_INCIDENTS=$(or $(INCIDENTS),1)
 size.hardware    := VMFERRY_HARDWARE_INPUTS=$(INPUTS)
 size.pythons     := VMFERRY_PYTHONS='$(PYTHONS)'
-size.scheduler   := VMFERRY_OPTION_CLUSTERS=2000 VMFERRY_MOVE_CLUSTERS=5000 VMFERRY_SCHEDULER_INPUTS=$(INPUTS)
+size.scheduler   := VMFERRY_OPTION_CLUSTERS=2000 VMFERRY_MOVE_CLUSTERS=5000 VMFERRY_ADVICE_CLUSTERS=200 VMFERRY_SCHEDULER_INPUTS=$(INPUTS)
 
 # What failed has a second try, by itself: on a busy machine a whole cluster may be late once. The
 # output and the summary of .ci/run name it. Exit code 12 (tests/support/second_try.py) says that
