@@ -41,6 +41,11 @@ def stopped_guests(cluster: Cluster, actions: Iterable[Action]) -> tuple[str, ..
     return tuple(found)
 
 
+def drop_stops(actions: Iterable[Action], dead: Collection[str]) -> tuple[Action, ...]:
+    """Return the actions without the stops of these VMs, whose guests have ended already."""
+    return tuple(a for a in actions if a.resource not in dead or a.kind is not ActionKind.STOP)
+
+
 def why_fenced(cluster: Cluster, stopped: Collection[str]) -> str | None:
     """A message if the stop of one of these guests would fail, and so cost all others there."""
     lost = {node.name for node in cluster.nodes if node.state in LOST}

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from functools import partial
 
+from backends.analysis.stops import drop_stops
 from backends.model.audit import PlannedMoves
 from backends.model.cluster import Cluster
 from backends.model.commands.edit_marks import together
@@ -66,6 +67,8 @@ async def draft_series(
     parts, skipped = await _draft_parts(context, vms, draft_one)
     commands = tuple(command for part in parts for command in _separate_writes(part))
     actions = await predict_side_effects(context.backend, commands) if parts else ()
+    stakes = _merge_stakes(parts)
+    actions = drop_stops(actions, stakes.dead)
     cluster = context.backend.cluster
     names = name_or_count([part.name for part in parts] or vms)
     is_audited = any(part.work.audited for part in parts)
@@ -89,7 +92,7 @@ async def draft_series(
         traits=Traits(is_batch=True),
         table=VmTable(rows=list_skipped(cluster, skipped), editable=Editable.LEAVE_OUT),
         briefing=_merge_briefings(cluster, parts, actions),
-        stakes=_merge_stakes(parts),
+        stakes=stakes,
         refusal=None if parts else why_nothing_is_left(skipped),
     )
 

@@ -90,7 +90,7 @@ def _list_lone_blocks(
         (record.resource, setting)
         for record in own
         for setting in record.settings
-        if setting.place and setting.operation and record.resource not in followed
+        if setting.place and record.resource not in followed
         if setting.until is None or setting.until > format_date(now)
     ]
     dependents = SharedCib(root).dependents if blocks else {}
@@ -145,7 +145,7 @@ def _date_blocks(
         until = min((s.until or "" for s in holds if s.cause == record.resource), default=None)
         for setting in record.settings:
             has_expired = setting.until is not None and setting.until <= format_date(now)
-            if setting.place and setting.operation and setting.until != until and not has_expired:
+            if setting.place and setting.until != until and not has_expired:
                 values.set_end(open_resource(record.resource), setting, until)
 
 

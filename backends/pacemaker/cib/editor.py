@@ -214,9 +214,11 @@ class Editor:
     def _lower_stickiness(self, vm: str, value: str) -> str:
         """Returns that in words."""
         resource, setting = self._open(vm), Setting(STICKINESS, value)
-        if is_outranked(resource, read_value(resource, setting)):
-            setting = replace(setting, place="meta_attributes")
+        own = read_value(resource, setting)
         self._set(resource, setting, lasts=False)
+        if own != value and is_outranked(resource, own):  # The record's set outranks all others.
+            write_value(resource, setting, None)
+            write_value(resource, setting, value, self._owner.run)
         return f"lower the {STICKINESS} of {vm} for this move"
 
     def _note_move(
@@ -299,7 +301,7 @@ class Editor:
         value = None if unset else setting.value
         if is_hold and lasts and earlier is not None:
             value = before  # a colleague may have written it since the release was planned
-        if setting.operation is None and not setting.place and not dating.can_expire(before):
+        if setting.operation is None and not dating.can_expire(before):
             setting = as_usual(setting)
         self._forget(resource, setting)
         if is_temporary := not lasts and before != setting.value:

@@ -68,10 +68,8 @@ def write_value(
 
 def write_apart(resource: etree._Element, setting: Setting, run: str) -> None:
     """Write a temporary value in a set of its own, in place of the usual one. An operation's
-    attribute would override it, and `crm_resource` refuses to choose between two sets. A
-    stickiness only has to outrank the site's sets, which stay as they are."""
-    if setting.name != "resource-stickiness":
-        write_value(resource, setting, None)
+    attribute would override it, and `crm_resource` refuses to choose between two sets."""
+    write_value(resource, setting, None)
     name = f"{records.PREFIX}{setting.operation or resource.get('id')}-{run}-set-{setting.name}"
     nvset = end_dates.make_set(name, setting.name, setting.value, run, setting.until)
     _find_parent(resource, setting).append(nvset)

@@ -163,8 +163,8 @@ IN_GROUP = f'<group id="g">{vm("vm1")}{vm("vm9")}</group>{vm("vm2")}'
             cib(IN_GROUP, status=status(beside=[ended("monitor", 5)])),
             "vm9's probe on bravo ended with 'not installed'",
         ),
-        (cib(TWO), "a constraint or dependency prevents it"),
-        (cib(TWO, status=transient({"#health-smart": "red"})), "a constraint or dependency"),
+        (cib(TWO), "the configuration shows no reason"),
+        (cib(TWO, status=transient({"#health-smart": "red"})), "shows no reason"),
     ],
 )
 def test_a_refusal_names_its_reason(data: bytes, reason: str) -> None:

@@ -52,6 +52,11 @@ def test_a_missing_port_group_costs_the_guest_its_vlan():
     assert fault.effect is Effect.HARMS and "VLAN 100" in str(fault.impact.lost)
 
 
+def test_a_nat_network_is_a_warning_that_hinders_no_move():
+    (fault,) = faults(node(mode="nat"), node(mode="nat"))
+    assert "NAT network lan" in fault.seen and not fault.hinders
+
+
 def test_the_agent_starts_a_network_but_creates_no_bridge_of_the_host():
     assert not faults(node(active="", mode="nat", links="lo"), start_resources="true")
     assert faults(node(active="", links="lo"), start_resources="true")

@@ -19,7 +19,15 @@ from backends.doctor.probes import domains, unanswered
 from backends.doctor.resources import Resource
 from backends.domain.model import Domain
 from backends.model.findings import Code, Finding, Fix, MigrationPath, Probe, State, Topic
-from backends.model.impact import CANNOT_RUN, MIGRATION_RISKY, RUN_UNKNOWN, Effect, Impact, Start
+from backends.model.impact import (
+    CANNOT_RUN,
+    HARMLESS,
+    MIGRATION_RISKY,
+    RUN_UNKNOWN,
+    Effect,
+    Impact,
+    Start,
+)
 from backends.model.loss import Loss, LossKind
 from backends.model.replace import replace
 
@@ -41,6 +49,7 @@ class Network(Struct, frozen=True):
     """Whether libvirt creates the bridge when it starts the network."""
     vlans: Mapping[str | None, str]
     """The VLAN tags of each port group. `None` is for a guest that names no group."""
+    is_nat: bool = False
 
 
 def probes(context: CheckContext, _node: str) -> Iterator[Probe]:
@@ -58,12 +67,35 @@ def judge(
 ) -> Iterator[Finding]:
     """Find what is wrong with the networks of one guest, on each node that may run it."""
     for name in domain.networks:
+        network = _read_network(context, home, name)
+        if network is not None and network.is_nat and len(context.hosts(resource.id)) > 1:
+            yield _report_nat(resource.id, name)
         groups = [*dict.fromkeys(e.portgroup for e in domain.interfaces if e.network == name)]
         for node in filter(context.answered, context.hosts(resource.id)):
             for finding in _judge_node(context, resource, name, groups, home, node):
                 if node != home or finding.state is not State.UNKNOWN:
                     paths = (MigrationPath(target=node),)
                     yield replace(finding, node=node, vm=resource.id, paths=paths)
+
+
+def _report_nat(vm: str, name: str) -> Finding:
+    trait = f"uses the NAT network {name}, which does not follow it to another node"
+    why = (
+        "each node has its own. The guest keeps running after a migration, but its connections "
+        "break, and it can no longer be reached through its former node"
+    )
+    fix = Fix(("# connect the guest to a bridge that all nodes share",))
+    return Finding(
+        Topic.DEVICES,
+        _CHECK,
+        State.WARNING,
+        f"it {trait}",
+        why,
+        vm=vm,
+        fixes=(fix,),
+        impact=HARMLESS,
+        trait=trait,
+    )
 
 
 def _judge_node(
@@ -174,7 +206,8 @@ def _parse(xml: etree._Element) -> Network:
         vlans[group.get("name")] = _describe_vlan(group) or _describe_vlan(xml)
         if group.get("default") == "yes":
             vlans[None] = vlans[group.get("name")]
-    return Network(bridges or devices, creates_link, vlans)
+    is_nat = forward is not None and forward.get("mode", "nat") == "nat"
+    return Network(bridges or devices, creates_link, vlans, is_nat)
 
 
 def _describe_vlan(parent: etree._Element) -> str:

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Sequence
 from msgspec import Struct
 
 from backends.analysis.health.causes import tell_cause, why_no_host
-from backends.analysis.stops import INTERRUPTING, stopped_guests, why_fenced
+from backends.analysis.stops import INTERRUPTING, drop_stops, stopped_guests, why_fenced
 from backends.backend import Backend
 from backends.model.change import Change, ChangeKind, ChangeStep, ExpectedState, Hold
 from backends.model.cluster import VM, Cluster, VMState
@@ -49,7 +49,7 @@ async def predict_change(backend: Backend, change: Change) -> PredictedChange:
     if dead or (change.kind is ChangeKind.RESTART and cluster.vm(change.vm) is not None):
         pinned, actions = await plan_pins(backend, change.commands, actions)
         change = replace(change, pinned=pinned)
-    actions = tuple(a for a in actions if a.resource not in dead or a.kind is not ActionKind.STOP)
+    actions = drop_stops(actions, dead)
     stopped = stopped_guests(cluster, actions)
     if _cuts_stop_short(cluster, change) and change.vm not in stopped:
         stopped = (change.vm, *stopped)

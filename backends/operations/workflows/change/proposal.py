@@ -12,7 +12,7 @@ from backends.analysis.states import standing_text
 from backends.journal.intents import ChangeIntent
 from backends.model.audit import PlannedMoves
 from backends.model.change import Change, ChangeKind
-from backends.model.cluster import Cluster
+from backends.model.cluster import Cluster, VMState
 from backends.model.errors import Refused, Unknown
 from backends.model.overview import Fate, Row
 from backends.model.plan import Action
@@ -31,6 +31,7 @@ from backends.operations.planning.proposal import (
 )
 from backends.operations.planning.sizes import read_sizes
 from backends.operations.planning.spec import OperationSpec, PastAction
+from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
 from backends.operations.workflows.change.commands import plan_change
 from backends.operations.workflows.change.interrupted import finish_change
@@ -136,6 +137,9 @@ async def _run_change(proposal: Proposal[Change], run: Run) -> None:
     its probes would now disturb."""
     change = await hold_new_bystanders(run.backend, proposal.plan)
     for vm in filter(None, map(run.cluster.vm, proposal.stakes.dead)):
+        if vm.state is VMState.RUNNING:
+            run.say(Stage.DONE, f"{vm.id} is already running again")
+            return
         if not has_ended_unnoticed(vm):
             raise Refused(f"{standing_text(vm)} now", fix="nothing was changed")
     await make_change(run, change, confirmed=(*proposal.stakes.stopped, *proposal.stakes.dead))
