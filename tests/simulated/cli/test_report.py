@@ -62,7 +62,7 @@ def test_a_password_of_the_configuration_is_struck_out_wherever_it_is_repeated(
     file = tmp_path / "ticket.md"
     assert vmferry("report", str(file), on=backend).code == 0
     text = file.read_text()
-    assert FENCE_PASSWORD not in text and "******" in text
+    assert FENCE_PASSWORD not in text and r"\*" * 6 in text
 
 
 def test_a_password_in_a_command_is_struck_out_though_the_configuration_has_it_no_more(
