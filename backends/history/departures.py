@@ -81,7 +81,8 @@ def _list_requests(vm: VMResource, node: str, then: TransitionInput) -> set[tupl
     names |= {other.group for other in then.cib.vms if other.id in tied}
     requests = set()
     for each in then.cib.all_constraints:
-        sends_away = each.node == node if each.kind is ConstraintKind.BAN else each.node != node
+        is_ban = each.direction is ConstraintKind.BAN
+        sends_away = each.node == node if is_ban else each.node != node
         if each.vm in names and sends_away and not has_expired(each, then.at):
             requests.add((each.id, each.node))
     return requests
