@@ -28,7 +28,7 @@ from support.pacemaker.generated_clusters import PECULIARITIES, Draft
 
 pytestmark = pytest.mark.usefixtures("tools")
 
-CLUSTERS = int(os.environ.get("VMFERRY_ADVICE_CLUSTERS", "8"))
+CLUSTERS = int(os.environ.get("VMFERRY_ADVICE_CLUSTERS", "10"))
 FOLDER = os.environ.get("VMFERRY_SCHEDULER_INPUTS")
 INPUTS = sorted([*Path(FOLDER).glob("*.xml"), *Path(FOLDER).glob("*/cib.xml")]) if FOLDER else []
 
@@ -48,6 +48,9 @@ ODD_CONSTRAINTS = (
     'id="cli-prefer-renamed" node="{home}" score="INFINITY"',
     'id="cli-prefer-{vm}" node="{other}" score="INFINITY" role="Promoted"',
     'id="cli-ban-{vm}-on-{other}" node="{other}" score="-50"',
+    'id="cli-ban-{vm}-on-{other}" node="{other}" score="-INFINITY" role="Promoted"',
+    'id="cli-prefer-{vm}" node="{home}" score="INFINITY"/>'
+    '<rsc_location id="site" rsc="{vm}" node="{other}" score="900000"',
 )
 
 
@@ -61,8 +64,8 @@ class Advice:
 
 
 def generate(seed: int) -> bytes:
-    """Return a cluster with a `cli-` constraint on vm1, and with SEAPATH's agent if that would
-    change the advice."""
+    """Return a cluster with a `cli-` constraint on vm1. Two in three have SEAPATH's agent, for
+    which the advice differs."""
     draft = Draft(seed)
     for number, kind in enumerate(draft.random.sample(PECULIARITIES, 3)):
         draft.add(kind, f"x{number}")

@@ -40,8 +40,9 @@ def judge(context: CheckContext) -> Iterator[Finding]:
     for vm, _ in context.vms:
         yield from _of_leftovers(context.cluster, vm)
         yield from _of_preference(context.cluster, vm)
-        yield from _on_purpose(vm, context.targets(vm.id))
-        yield from _of_pending_return(vm, context.configuration.scores.get(vm.id, {}))
+        scores = context.configuration.scores.get(vm.id, {})
+        yield from _on_purpose(vm, context.targets(vm.id), scores)
+        yield from _of_pending_return(vm, scores)
 
 
 def _of_leftovers(cluster: Cluster, vm: VM) -> Iterator[Finding]:
@@ -116,7 +117,7 @@ def _of_nodes_that_left(vm: VM) -> Iterator[Finding]:
         )
 
 
-def _on_purpose(vm: VM, targets: Collection[str]) -> Iterator[Finding]:
+def _on_purpose(vm: VM, targets: Collection[str], scores: Mapping[str, int]) -> Iterator[Finding]:
     for constraint in vm.constraints:
         why = why_on_purpose(vm, constraint)
         node = constraint.node
@@ -124,7 +125,10 @@ def _on_purpose(vm: VM, targets: Collection[str]) -> Iterator[Finding]:
             continue
         seen = f"{constraint.id} seems to be intentional"
         is_in_the_way = constraint.kind is ConstraintKind.PREFER and not constraint.node_left
-        if not (is_in_the_way and targets):
+        # With a lower score, it would lose against these, and the VM would leave.
+        rivals = {each.node for each in vm.site_preferences}
+        rivals |= {name for name in scores if scores[name] - scores.get(node, 0) >= _HOME_SCORE}
+        if not (is_in_the_way and targets) or rivals - {node}:
             yield Finding(Topic.RESOURCE, "placement", State.NOT_USED, seen, why, vm=vm.id)
             continue
         yield Finding(
