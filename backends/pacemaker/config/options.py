@@ -28,9 +28,9 @@ def describe_allow_migrate(meta: Mapping[str, str]) -> str:
     """Return what follows `allow-migrate is`, with a misspelt name if there is one."""
     if said := meta.get("allow-migrate"):
         return said
-    for name, value in meta.items():
+    for name in meta:
         is_alike = "".join(filter(str.isalpha, name.lower())) in _LIKE_ALLOW_MIGRATE
-        if is_alike and truth(value):
+        if is_alike and name != "allow-migrate":
             return f"not set (Pacemaker ignores the misspelt {name})"
     return "not set"
 

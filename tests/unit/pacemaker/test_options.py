@@ -79,7 +79,8 @@ def test_on_fail_is_read_of_both_halves_of_a_migration() -> None:
 
 def test_a_stickiness_of_infinity_is_named_where_it_keeps_a_group() -> None:
     sticky = nvpairs("meta_attributes", "sticky", {"resource-stickiness": "INFINITY"})
-    cluster = shown(cib(f'<group id="g">{vm("vm1")}</group>', rsc_defaults=sticky, status=status()))
+    group = f'<group id="g">{vm("vm1")}{vm("vm9")}</group>'
+    cluster = shown(cib(group, rsc_defaults=sticky, status=status()))
     found = assess_move(cluster, ("vm1",), "bravo", Prediction(()))
     assert found.kind is VerdictKind.REFUSED
     assert "resource-stickiness of g is INFINITY" in found.reasons[0]
