@@ -18,7 +18,7 @@ from backends.analysis.moves.verdict import count_pending, how_to_keep, make_pla
 from backends.analysis.states import standing_text
 from backends.journal.intents import MoveIntent
 from backends.model.audit import PlannedMoves
-from backends.model.cluster import VM, Cluster, Constraint
+from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
 from backends.model.commands.constraint_commands import add_constraint
 from backends.model.commands.edit_marks import permanent
 from backends.model.explanation import INFINITY
@@ -45,7 +45,6 @@ from backends.operations.planning.spec import OperationSpec, Order
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
 from backends.operations.states import require_vm
-from backends.operations.workflows.change.pins import has_pin
 from backends.operations.workflows.move.in_place import InPlace, set_in_place
 from backends.operations.workflows.move.queue import MoveQueue
 from backends.operations.workflows.move.run import complete_migration
@@ -492,7 +491,9 @@ async def _take_turn(
 
     def list_due(cluster: Cluster) -> list[Command]:
         """Return the rewrites for the VMs that still have the constraints of their moves."""
-        return list_rewrites(c for c in homes if has_pin(cluster.vm(c.vm), c.node or ""))
+        present = {each for vm in cluster.vms for each in vm.constraints}
+        of_moves = {Constraint(c.id, c.vm, c.node, ConstraintKind.PREFER): c for c in homes}
+        return list_rewrites(own for each, own in of_moves.items() if each in present)
 
     if list_due(run.cluster):
         await run.change(list_due, Stage.CLEARING)
