@@ -433,7 +433,7 @@ class _Score(Struct, frozen=True):
 
     node: str
     score: int | None
-    """`None` if it is to come from an attribute that the node lacks."""
+    """`None` if it comes from an attribute whose value is not known, or is a colour."""
     applies: bool | None = True
     rule: etree._Element | None = None
 
@@ -468,10 +468,13 @@ def _evaluate(
             continue
         attribute, score = rule.get("score-attribute"), _score(rule)
         for name, situation in situations.items() if attribute or score is not None else ():
+            applies = holds(rule, tree, situation)
             if attribute and situation.node is not None:
                 value = situation.node.attributes.get(attribute)
                 score = None if value is None else score_of(value)
-            yield _Score(name, score, holds(rule, tree, situation), rule)
+                if value is None and situation.node.complete and applies:
+                    score, applies = -INFINITY, None  # A ban, in some releases.
+            yield _Score(name, score, applies, rule)
 
 
 def _scores(

@@ -89,14 +89,20 @@ async def test_the_advice_to_move_tied_vms_together_works(tools: Tools) -> None:
 
 
 async def test_no_joint_move_is_advised_that_the_scheduler_refuses(tools: Tools) -> None:
-    """The reason of this refusal is not known: a rule takes its score from a node attribute."""
+    """The reason of this refusal is not known: a rule takes its score from a colour."""
     ban = (
         '<rsc_location id="ban" rsc="db"><rule id="rule" score-attribute="weight">'
         '<expression id="is" attribute="weight" operation="defined"/></rule></rsc_location>'
     )
     constraints = TOGETHER + prefer('rsc="db"') + ban
-    data = cib(WEB + DB, constraints=constraints, status=running_on("alpha"), schema=tools.schema)
-    weight = nvpairs("instance_attributes", "n2", {"weight": "-INFINITY"})
+    data = cib(
+        WEB + DB,
+        constraints=constraints,
+        options={"node-health-strategy": "migrate-on-red"},
+        status=running_on("alpha"),
+        schema=tools.schema,
+    )
+    weight = nvpairs("instance_attributes", "n2", {"weight": "red"})
     refusal = await refuse_web(tools, data.replace(b'"bravo">', f'"bravo">{weight}'.encode(), 1))
     assert "They cannot move together either" in refusal
     assert "vmferry move" not in refusal
