@@ -1,4 +1,4 @@
-"""What the real scheduler does when the end date of a hold passes, and what its tools make of it."""
+"""What the real scheduler does when the end date of a hold passes."""
 
 import os
 import re

@@ -9,6 +9,7 @@ import pytest
 from backends.doctor.checks.resource import fencing
 from backends.doctor.context import CheckContext
 from backends.doctor.resources import Resource
+from backends.model.cluster import Failure
 from backends.model.findings import State
 from backends.model.replace import replace
 from support.doctor.cases import make, vm
@@ -92,3 +93,17 @@ def test_nodes_that_are_never_fenced_at_the_start_of_the_cluster() -> None:
     context = make(others=[device("f1")], options={"startup-fencing": "false"})
     found = {each.check: each.state for each in fencing.judge(context)}
     assert found == {"startup-fencing": State.WARNING, "fencing": State.OK}
+
+
+@pytest.mark.parametrize(("unclean", "state"), [(False, State.WARNING), (True, State.WRONG)])
+def test_a_failed_device_is_an_error_while_its_node_waits_to_be_fenced(unclean, state) -> None:
+    context = with_devices(
+        device("f1", {"pcmk_host_list": "alpha"}), device("f2", {"pcmk_host_list": "bravo"})
+    )
+    alpha, bravo = context.cluster.nodes
+    failure = Failure("f2", "alpha", "start", 1, "error", None)
+    nodes = (alpha, replace(bravo, unclean=unclean))
+    cluster = replace(context.cluster, nodes=nodes, failures=(failure,))
+    (finding,) = fencing.judge(replace(context, cluster=cluster))
+    assert (finding.state, finding.node) == (state, "bravo")
+    assert ("vmferry confirm-fencing bravo" in str(finding.fixes)) is unclean

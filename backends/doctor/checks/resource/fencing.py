@@ -121,7 +121,7 @@ def _judge_requires(context: CheckContext) -> Iterator[Finding]:
 
 def _covered(context: CheckContext, setup: FenceSetup) -> Iterator[Finding]:
     """As the audit judges it. What the configuration rules out is an error; a device that has
-    failed may work again."""
+    failed may work again before it is needed."""
     cluster = context.cluster
     intact = replace(cluster, failures=(), fencing=())
     everyone = {node.name for node in cluster.nodes if node.kind is NodeKind.MEMBER}
@@ -134,9 +134,8 @@ def _covered(context: CheckContext, setup: FenceSetup) -> Iterator[Finding]:
         if seen := why_not_fenced_by(intact, setup, node.name, others):
             faults.append(_unfenced(State.WRONG, node.name, seen, _ADD))
         elif up and (seen := why_not_fenced_by(cluster, setup, node.name, up)):
-            faults.append(
-                _unfenced(State.WARNING, node.name, seen, _advise(context, setup, node.name))
-            )
+            fault = _unfenced(State.WARNING, node.name, seen, _advise(context, setup, node.name))
+            faults.append(_add_urgency(fault, node.name) if node.unclean else fault)
     names = ", ".join("by watchdog" if each.id == WATCHDOG else each.id for each in setup.devices)
     yield from faults or [Finding(Topic.RESOURCE, _CHECK, State.OK, f"on: {names}")]
 
@@ -156,6 +155,16 @@ def _advise(context: CheckContext, setup: FenceSetup, node: str) -> Fix:
 def _unfenced(state: State, node: str, seen: str, fix: Fix) -> Finding:
     why = "if it is lost, it cannot be fenced, and its VMs are never started again"
     return Finding(Topic.RESOURCE, _CHECK, state, seen, why, node, fixes=(fix,), impact=UNPROTECTED)
+
+
+def _add_urgency(fault: Finding, node: str) -> Finding:
+    """Return the fault of a fence device as it is while its node waits to be fenced."""
+    confirm = (
+        f"# or make sure that {node} is powered off. Only then:",
+        shlex.join(("vmferry", "confirm-fencing", node)),
+    )
+    why = "the node is lost, and Pacemaker starts its VMs elsewhere only when it has been fenced"
+    return replace(fault, state=State.WRONG, why=why, fixes=(*fault.fixes, Fix(confirm)))
 
 
 def _is_idle(context: CheckContext, device: Stonith, nodes: frozenset[str]) -> bool:

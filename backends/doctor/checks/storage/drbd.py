@@ -116,9 +116,27 @@ def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
                     State.UNKNOWN, seen, "", code=Code.REPLICA_SILENT, impact=DATA_UNKNOWN
                 )
                 findings.append(replace(silent, node=node, doubt=Doubt.NO_ANSWER))
+            else:
+                findings += _of_module(context, node, use)
         for finding in findings:
             yield replace(finding, concerns=use.vms, code=finding.code or Code.DRBD)
         yield from _of_neighbors(context, storage, name, use)
+
+
+def _of_module(context: CheckContext, node: str, use: _Use) -> Iterator[Finding]:
+    """Explain why a node lacks a device, if it has loaded an older module than those that have it.
+    The check of the disks says what follows from that."""
+    output = context.output(node, PROC.name)
+    loaded = answers.series(output.stdout)
+    if output.ok and loaded != "9" and {view.series for view in use.views.values()} == {"9"}:
+        finding = _finding(
+            State.WARNING,
+            f"the kernel module is DRBD {loaded}, but the other nodes have DRBD 9",
+            f"a kernel comes with {loaded}, and loads that if DRBD 9 was not built for it",
+            Fix(("modinfo drbd; dkms status",)),
+            impact=HARMLESS,
+        )
+        yield replace(finding, node=node)
 
 
 def _of_neighbors(

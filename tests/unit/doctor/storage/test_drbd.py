@@ -127,6 +127,16 @@ def test_a_good_pair_of_8_4_is_called_good() -> None:
     assert bad(found(eight("proc-drbd-8.4"))) == []
 
 
+@pytest.mark.parametrize(("version", "is_named"), [("8.4.11", True), ("9.2.4", False)])
+def test_the_old_module_of_a_node_without_the_device_is_named(version, is_named) -> None:
+    outputs = {
+        "alpha": {PLACES: places("alpha", BELOW), **nine()},
+        "bravo": {PLACES: places("bravo"), drbd.PROC.name: f"version: {version} (api:1)\n"},
+    }
+    named = [f.node for f in suite.judge(context(outputs, DISK)) if "kernel module" in f.seen]
+    assert named == is_named * ["bravo"]
+
+
 def test_a_vm_beside_drbd_makes_nobody_ask_for_two_primaries() -> None:
     other = disk("/srv/web.img")
     outputs = {node: nine() for node in ("alpha", "bravo")}
