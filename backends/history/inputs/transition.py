@@ -20,7 +20,7 @@ from backends.pacemaker.cib import failures
 from backends.pacemaker.cib.parser import Cib, parse_cib
 from backends.pacemaker.config.resolver import ResolvedConfig
 from backends.pacemaker.dates import Clock
-from backends.pacemaker.secrets import list_attributes_in_rules, mask_value
+from backends.pacemaker.secrets import learn_secrets, list_attributes_in_rules, mask_value, masked
 from backends.pacemaker.xml import cib_author, number, parse, truth
 
 _FAIL_COUNT = b"fail-count-"
@@ -80,6 +80,9 @@ def read_input(
     root = parse(data, what)
     if root.tag != "cib":
         raise BadAnswer(f"{what} contains <{root.tag}>, not a CIB")
+    learn_secrets(root)
+    for failure in root.iterfind(".//*[@exit-reason]"):  # The scheduler would quote it.
+        failure.set("exit-reason", masked(failure.get("exit-reason", "")))
     text = etree.tostring(root)
     names = {n.get("id"): n.get("uname") for n in root.iterfind("configuration/nodes/node")}
     at = now if file is None else _decided_at(root, file)

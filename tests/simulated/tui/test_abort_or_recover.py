@@ -198,7 +198,7 @@ async def test_an_abort_of_a_guarded_migration_only_ends_the_copy(
         await confirm(operator)
         await operator.until(lambda: not operator.controller.runner.under_way, "both at their end")
         assert arrived(operator, "web1", str(home))
-        assert sum("vmferry-web1" in command for command in writes(operator)[sent:]) == 1
+        assert sum("set-maintenance" in command for command in writes(operator)[sent:]) == 1
         assert not vm_of(operator, "web1").maintenance
         assert boots(operator) == before
         assert not left_behind(operator)

@@ -44,7 +44,7 @@ async def explain(node, message):
             return [line async for line in lines]
 
     start = FailedOperation(node.vm, "start", "alpha", at(TIME), at(TIME), domain=node.domain)
-    return (await find_errors(read, [start], ["alpha"], str))[0]
+    return (await find_errors(read, [start], ["alpha"]))[0]
 
 
 async def test_apparmor_names_the_guest_by_its_uuid(node):
