@@ -12,6 +12,14 @@ KNOWN_COMPLAINTS = {
             for command in ("why web1", "since")
         ]
     },
+    # A colleague bans web1 in the instant of the fix.
+    "71 said:fix hand-bans-it@1": {
+        Limit.LAST_WRITER: [
+            f"{command}: 'web1 was banned from alpha (cli-ban-web1-on-alpha)' was done by carl, "
+            "not by root"
+            for command in ("why web1", "since")
+        ]
+    },
     # A colleague moves db between two writes of the start, which change only its marks.
     "8597 said:start-cluster hand-moves-other@2": {
         Limit.LAST_WRITER: [
@@ -72,6 +80,8 @@ KNOWN_COMPLAINTS = {
     "7615 refresh guest-off@7 replica-stale@9": {
         Limit.UNKNOWN_DISKS: ["what is left keeps web1 down"]
     },
+    # The recovery keeps web1 on alpha, and says so. That constraint outlasts the next attempt.
+    "0 evacuate-busy replica-lures@7": {Limit.PIN: [UNNAMED_CONSTRAINT]},
     # web1 is blocked when its move ends. The fencing of its node then restarts it on the target.
     "187 migrate source-stops-services@4 source-silent@5": {Limit.PIN: [UNNAMED_CONSTRAINT]},
     # The recovery has set a constraint that keeps web1 from migrating to its home again.

@@ -64,7 +64,7 @@ def settle(state: State) -> None:
         action = wanted.get(guest.id)
         if action is not None and (action.kind, action.target) == (activity.kind, activity.target):
             del wanted[guest.id]
-            activity.epoch = state.version.epoch
+            activity.epoch = _find_epoch(state)
         else:
             state.engage(guest, None)
     for vm, action in wanted.items():
@@ -81,8 +81,16 @@ def _begin(state: State, guest: Guest, action: Action) -> None:
     activity = Activity(
         action.kind, Stage.REQUESTED, guest.host, action.target, state.now, REQUEST_S
     )
-    activity.epoch = state.version.epoch
+    activity.epoch = _find_epoch(state)
     state.engage(guest, activity)
+
+
+def _find_epoch(state: State) -> int | None:
+    """Return the epoch of the transition that is planned now; `None` while a copy of an earlier
+    one runs, since Pacemaker plans only after that."""
+    activities = filter(None, (state.guests[vm].activity for vm in state.busy))
+    is_aborted = any(each.in_flight and each.epoch != state.version.epoch for each in activities)
+    return None if is_aborted else state.version.epoch
 
 
 def step(state: State, seconds: float) -> None:
