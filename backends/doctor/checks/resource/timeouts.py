@@ -51,7 +51,7 @@ net=/sys/class/net
 get() { value=''; { read -r value _ <"$net/$1"; } 2>/dev/null; }
 ovs() { ovs-vsctl --timeout=1 "$@" 2>/dev/null; }
 count() {
-  get "$1/speed"
+  value=$(cat "$net/$1/speed" 2>/dev/null)
   case $value in '' | -* | 65535 | 4294967295) value=0 ;; esac
   [ "$value" -gt "${slowest:-$value}" ] || slowest=$value
 }
