@@ -154,6 +154,8 @@ class Estimate(Struct, frozen=True):
     """Where the target waits for the memory, once the migration is tuned."""
     can_throttle: bool = False
     """Whether vmferry could add auto-converge to the VM's own options."""
+    has_stalled: bool = False
+    """Whether an attempt without auto-converge has not converged."""
     ends: Ends = Ends()
     """Asked only for a migration that could use an option."""
 

@@ -170,10 +170,19 @@ def fit_options(vm: VM, estimate: Estimate) -> tuple[str, ...]:
     """The options of `virsh migrate` that this migration needs besides the VM's own."""
     ends = estimate.ends
     is_safe = {
-        AUTO_CONVERGE: ends.is_throttle_safe or estimate.finishes is False,
+        AUTO_CONVERGE: ends.is_throttle_safe or _surely_needs_throttle(estimate),
         PARALLEL: ends.are_streams_safe,
     }
     return tuple(option for option in list_useful_options(vm, estimate) if is_safe[option])
+
+
+def _surely_needs_throttle(estimate: Estimate) -> bool:
+    """Return whether the migration has stalled, or would even if the sampled dirty rate were two
+    standard deviations too high. QEMU looks at only one page in every 2 MiB."""
+    if estimate.has_stalled or estimate.finishes is not False:
+        return estimate.has_stalled
+    dirty = estimate.dirty_rate_bytes_per_s or 0
+    return dirty - 2 * math.sqrt(dirty * (2 << 20)) >= (estimate.bytes_per_s or 0)
 
 
 def _can_throttle(vm: VM) -> bool:
@@ -185,7 +194,9 @@ def _can_throttle(vm: VM) -> bool:
 def after_stall(estimate: Estimate) -> Estimate:
     """Return the forecast for a migration that has proved not to finish unless it is throttled."""
     worst = estimate.worst and with_stall(estimate.worst)
-    return replace(estimate, is_busy=True, finishes=False, expected_s=None, worst=worst)
+    return replace(
+        estimate, is_busy=True, finishes=False, has_stalled=True, expected_s=None, worst=worst
+    )
 
 
 def list_useful_options(vm: VM, estimate: Estimate) -> tuple[str, ...]:

@@ -7,6 +7,7 @@ import pytest
 from backends.analysis.moves.basis import list_copies
 from backends.analysis.moves.estimate import (
     about,
+    after_stall,
     busy_text,
     estimate_migration,
     estimate_text,
@@ -61,7 +62,7 @@ COUNTED = MigrationResult("web", "bravo", "alpha", 65, 64 * GiB)
     ("own", "link_gib", "dirty_gib", "added"),
     [
         ("", 1, 0, []),
-        ("", 1, 1, ["--auto-converge"]),
+        ("", 1, 2, ["--auto-converge"]),
         ("", 12, 0, ["--parallel"]),
         ("--p2p --tunnelled", 12, 0, []),
         ("--bandwidth 500", 12, 0, []),
@@ -211,6 +212,15 @@ def test_a_guest_is_busy_only_near_a_known_speed(dirty_gib, is_timed, is_busy, f
     for qemu in ((9, 1, 3), (9, 2, 0), None):
         options = fit_options(large_vm(), replace(estimate, ends=Ends(qemu)))
         assert options == ("--auto-converge",) * (qemu == (9, 1, 3) or finishes is False)
+
+
+@pytest.mark.parametrize(("dirty_mib", "is_throttled"), [(20, False), (30, True)])
+def test_a_guest_that_could_crash_is_not_throttled_for_a_noisy_sample(dirty_mib, is_throttled):
+    hopeless = forecast(large_vm(), replace(IDLE, dirty_rate_bytes_per_s=3 * GiB))
+    rates = {"dirty_rate_bytes_per_s": dirty_mib << 20, "bytes_per_s": 12 << 20}
+    estimate = replace(hopeless, ends=Ends((10, 0, 0)), **rates)
+    assert ("--auto-converge" in fit_options(large_vm(), estimate)) is is_throttled
+    assert "--auto-converge" in fit_options(large_vm(), after_stall(estimate))
 
 
 def test_all_busy_guests_share_one_sentence():
