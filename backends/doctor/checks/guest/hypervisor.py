@@ -24,11 +24,12 @@ from backends.doctor.probes import (
     qemu_release,
     unanswered,
 )
+from backends.doctor.uris import driver_of
 from backends.domain.model import Capability, Domain, Features
 from backends.domain.values import select, text, texts
 from backends.model.commands.guest_commands import VIRSH
 from backends.model.findings import Code, Finding, Fix, MigrationPath, Probe, State, Topic
-from backends.model.impact import CANNOT_RUN, MIGRATION_FAILS, RUN_UNKNOWN, Impact
+from backends.model.impact import CANNOT_RUN, HARMLESS, MIGRATION_FAILS, RUN_UNKNOWN, Impact
 from backends.model.replace import replace
 from backends.model.text import any_of
 from backends.pacemaker.xml import number
@@ -76,6 +77,7 @@ def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
 
 
 def judge(context: CheckContext) -> Iterator[Finding]:
+    yield from (_report_xen(vm.id) for vm, resource in context.vms if driver_of(resource) == "xen")
     known: dict[object, tuple[Finding, ...]] = {}  # most guests are alike
     for vm, home, guest in _guests(context):
         for target in filter(context.answered, context.targets(vm)):
@@ -88,6 +90,12 @@ def judge(context: CheckContext) -> Iterator[Finding]:
                 )
             for each in known[key]:
                 yield replace(each, node=target, vm=vm, paths=(MigrationPath(target=target),))
+
+
+def _report_xen(vm: str) -> Finding:
+    seen = "it is a Xen guest, and the checks of CPUs and devices are made for QEMU"
+    why = "they may miss what prevents its migration"
+    return Finding(Topic.DEVICES, _CHECK, State.WARNING, seen, why, vm=vm, impact=HARMLESS)
 
 
 def _judge_capabilities(
