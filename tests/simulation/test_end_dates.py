@@ -68,6 +68,13 @@ def test_no_date_gets_a_node_fenced_that_vmferry_has_seen_leave(monkeypatch) -> 
     assert result.excuses[Reason.SECOND_INSTANCE] and not result.complaints, "\n".join(result.trace)
 
 
+def test_no_date_restarts_a_blocked_vm_on_a_stale_replica() -> None:
+    result = replay("9674 drop replica-stale@7 hand-standby@9")
+    trace = "\n".join(result.trace)
+    assert "web1 stays blocked" in trace and "web1 was stopped" not in trace, trace
+    assert not result.complaints, trace
+
+
 def test_a_refresh_leaves_no_hold_because_a_node_without_the_guest_has_left() -> None:
     result = replay("0 refresh source-leaves@3")
     trace = "\n".join(result.trace)

@@ -9,18 +9,20 @@ import time
 from collections.abc import Sequence
 from contextlib import aclosing
 
-from backends.backend import ticking
+from backends.analysis.op_history import failed_migration
+from backends.backend import Backend, ticking
 from backends.model.cluster import Cluster
 from backends.model.commands import resource_commands
-from backends.model.errors import VmferryError
+from backends.model.errors import Refused, VmferryError
 from backends.model.record import ON_FAIL, RENEWED_WITHIN_S, Record, format_date
 from backends.model.replace import replace
 from backends.operations.checks.bystanders import is_active
+from backends.operations.checks.feasibility import require_live
 from backends.operations.checks.on_fail_block import needs_block
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
 from backends.operations.sending.waiter import has_fragile_copy
-from backends.operations.states import is_busy
+from backends.operations.states import is_busy, require_vm
 
 _URGENT_WITHIN_S = 30.0
 """Until then, a renewal waits for the migrations that a write would endanger."""
@@ -54,17 +56,33 @@ async def tend_dates(run: Run) -> None:
 
 async def keep_holds(run: Run) -> None:
     """Remove the end date from the holds that an operation leaves because their end would endanger
-    a guest. Those for a blocked VM keep it, since the block ends with them."""
+    a guest. Those for a blocked VM keep it, since the block ends with them, unless the VM could
+    then restart on stale data."""
     cluster = run.cluster
     guarded = {vm.id for vm in cluster.vms if vm.maintenance}
     # A colleague who rescues the same VM may have set some of its holds.
     own = guarded & {r.resource for r in run.records if r.maintenance and r.cause == r.resource}
     shared = (r for r in cluster.records if r.cause in own and r not in run.records)
-    left = filter(_has_dated_hold, (*run.records, *shared))
-    kept = [r for r in left if r.cause in guarded or not needs_block(cluster, r.cause)]
-    if kept:
+    left = [*filter(_has_dated_hold, (*run.records, *shared))]
+    blocked = {r.cause for r in left if needs_block(cluster, r.cause)} - guarded
+    ending = {vm for vm in sorted(blocked) if await _may_restart(run.backend, vm)}
+    if kept := [each for each in left if each.cause not in ending]:
         await run.until(lambda now: not has_fragile_copy(now))
         await _undate(run, kept)
+
+
+async def _may_restart(backend: Backend, name: str) -> bool:
+    """Return whether a blocked VM would find its data on the target of its failed migration."""
+    failed = failed_migration(require_vm(backend.cluster, name))
+    target = backend.cluster.node(failed.target or "") if failed else None
+    if target is None or not target.can_host:
+        return True  # Pacemaker will not start it there.
+    vms = {name: target.name}
+    try:
+        await require_live(backend, vms, lambda _vm, _doubt: None, confirmed=vms, restarted=vms)
+    except Refused:
+        return False
+    return True
 
 
 async def _undate(run: Run, records: Sequence[Record]) -> None:
