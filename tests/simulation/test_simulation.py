@@ -218,6 +218,8 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "9073 said:stop-several guest-off@1",
         "9158 balance hand-edits-other@8",
         "0 said:migrate-tied source-silent@11",
+        "9360 said:evacuate-homes ctrl-c-twice@16",
+        "9633 said:drop hand-brings-other@2 hand-moves-it@3 other-guest-off@6",
     ][:: sized(1, quick=10)],
 )
 def test_cases_from_longer_searches_raise_no_complaint(case: str) -> None:

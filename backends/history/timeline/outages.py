@@ -60,12 +60,14 @@ def with_outages(
                 how = guest.describe_end_before(entries[number], earlier, ends.get(vm, ()))
                 told[number] = replace(entries[number], guest_end=how)
         for down in guest.find_outages([(n, entries[n]) for n in sorted({*numbers, *nodes})]):
+            events = [entries[number] for number in numbers]
             up_since = guest.up_since(down.outage.node, down.outage.began)
             if up_since is None:  # A cleanup has erased the history since the guest came there.
-                up_since = _find_arrival([entries[number] for number in numbers], down.outage)
+                up_since = _find_arrival(events, down.outage)
             if up_since is None and inputs:  # It came there before the first input.
                 up_since = guest.up_since(down.outage.node, inputs[0].at)
             end = end_of(down.outage, ends.get(vm, ()), up_since)
+            end = end or _find_end_on_target(events, down.outage, ends.get(vm, ()))
             outage = exact(down.outage, end, logged, [entries[number] for number in nodes])
             for number in down.numbers:
                 restarts = down.restarts == number
@@ -79,6 +81,20 @@ def _find_arrival(own: Sequence[Entry], outage: Outage) -> float | None:
         e for e in own if e.kind in (EventKind.STARTED, *_MOVES) and e.target == outage.node
     )
     return max((each.at for each in arrivals if each.at < outage.began), default=None)
+
+
+def _find_end_on_target(
+    own: Sequence[Entry], outage: Outage, ends: Sequence[GuestEnd]
+) -> GuestEnd | None:
+    """Return the end of a guest that had arrived, although its `migrate_to` failed. Pacemaker then
+    stops the VM on both nodes, and only libvirt's log shows where the guest was."""
+    if outage.kind not in (OutageKind.STOPPED, OutageKind.REBOOTED):
+        return None
+    ways = (e for e in own if e.kind in (EventKind.STARTED, *_MOVES) or e.kind.is_failed_migration)
+    last = max((e for e in ways if e.at <= outage.began), key=lambda each: each.at, default=None)
+    if last is None or not last.kind.is_failed_migration or last.node != outage.node:
+        return None
+    return end_of(replace(outage, node=last.target), ends)
 
 
 def _attach_outage(entry: Entry, outage: Outage, end: GuestEnd | None, *, restarts: bool) -> Entry:
@@ -344,7 +360,7 @@ def exact(
             outage, ended=_find_logged_time(Logged.STARTED, outage.vm, outage.ended, logged)
         )
     if end is not None:
-        return replace(outage, began=end.at, recorded=outage.began)
+        return replace(outage, node=end.node, began=end.at, recorded=outage.began)
     return (
         _date_by_node_loss(outage, logged, of_nodes) if outage.kind is OutageKind.LOST else outage
     )

@@ -39,13 +39,13 @@ LATELY_S = 900.0
 """What led to the first input may have happened this much earlier, and its record may have been
 lost with the DC."""
 
-Key = tuple[str, str, str, float | None, int]
+Key = tuple[str, str, str, float | None, int, int]
 
 
 def _key(vm: str, operation: Operation) -> Key:
     """Identifies an operation. It includes the time, since call ids start again with a node's
-    Pacemaker."""
-    return vm, operation.node, operation.task, operation.at, operation.call_id
+    Pacemaker, and the result, since a recurring monitor keeps its call id when it fails."""
+    return vm, operation.node, operation.task, operation.at, operation.call_id, operation.rc
 
 
 class VMEvent(Struct, frozen=True):

@@ -175,3 +175,32 @@ def test_the_stop_after_a_failed_restart_does_not_blame_the_guest() -> None:
     stopped = operation("stop", 1013, call=15)
     histories = {950: [started], 1000: [started], 1012: [failed], 1100: [failed, stopped]}
     assert "by itself" not in summarize(histories, GuestEnd("alpha", 1005, "shutdown"))
+
+
+@pytest.mark.parametrize("restarted_on", ["alpha", "bravo"])
+@pytest.mark.parametrize("ran_on", [["bravo"], ["alpha", "bravo"]])
+def test_after_a_failed_migration_the_outage_is_where_the_guest_ran(ran_on, restarted_on) -> None:
+    """If both nodes have logged an end, that on the target is of a QEMU that was still waiting."""
+    ran = [operation("start", 900)]
+    failed = operation("migrate_to", 980, 20, rc=1, call=12, to="bravo")
+    stop, start = operation("stop", 1002, 4, call=14), operation("start", 1007, 2, call=15)
+    last = {node: [start if node == restarted_on else stop] for node in ("alpha", "bravo")}
+    histories = {
+        950: {("web", "alpha"): ran},
+        1001: {("web", "alpha"): [*ran, failed]},
+        1100: {("web", "alpha"): [failed, *last["alpha"]], ("web", "bravo"): last["bravo"]},
+    }
+    inputs = [taken(cib(at, vms), at) for at, vms in histories.items()]
+    ends = [GuestEnd(node, 1005.5, "shutdown") for node in ran_on]
+    (outage,) = outages(ungrouped_timeline(inputs, ends={"web": ends}).entries)
+    assert (outage.node, outage.began, outage.ended) == (ran_on[0], 1005.5, 1009)
+
+
+def test_a_monitor_can_fail_in_the_second_of_its_first_success() -> None:
+    def list_history(rc: int) -> list[str]:
+        monitor = operation("monitor", 1000, 0, rc=rc, call=12).replace("_last_", "_monitor_")
+        return [operation("start", 900), monitor.replace('interval="0"', 'interval="10000"')]
+
+    again = [operation("start", 1003, 2, call=14)]
+    said = summarize({950: list_history(0), 1001: list_history(7), 1100: again})
+    assert said.startswith("web was found not running on alpha")
