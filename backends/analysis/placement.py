@@ -14,6 +14,7 @@ from backends.analysis.pauses import UNNOTICED, advise_on_pause
 from backends.analysis.quorum import without_quorum
 from backends.analysis.states import (
     Presence,
+    describe_unseen,
     node_state_text,
     presence,
     state_text,
@@ -71,7 +72,8 @@ def _place_vm(cluster: Cluster, vm: VM, scores: Mapping[str, int] | None) -> Pla
         return PlacementReasons(vm.id, describe_sighting(vm), (advice, *rules), places)
     if vm.node is None:
         reasons = rules or tuple(_nowhere(places))
-        return PlacementReasons(vm.id, f"{vm.id} is not running", reasons, places)
+        text = describe_unseen(cluster, vm) or f"{vm.id} is not running"
+        return PlacementReasons(vm.id, text, reasons, places)
     guest = Presence.MISSING if vm.missing else presence(cluster, vm)
     if (words := _NOT_SIMPLY_RUNNING.get(guest)) is not None:
         text = words.format(vm=vm.id, node=vm.node, state=state_text(vm), nodes=all_of(vm.nodes))

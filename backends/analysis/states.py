@@ -5,8 +5,18 @@ from __future__ import annotations
 from enum import StrEnum
 
 from backends.analysis.op_history import failed_migration, places
-from backends.model.cluster import IS_SLOW, NODE_IS_SILENT, VM, Cluster, Node, NodeState, VMState
+from backends.model.cluster import (
+    IS_SLOW,
+    NODE_IS_SILENT,
+    VM,
+    Cluster,
+    Node,
+    NodeKind,
+    NodeState,
+    VMState,
+)
 from backends.model.commands.resource_commands import HELD
+from backends.model.text import all_of
 
 _NODE_WORDS = {
     NodeState.STANDBY: "in standby",
@@ -144,6 +154,21 @@ def whereabouts_text(vm: VM) -> str:
 
 def standing_text(vm: VM) -> str:
     return f"{vm.id} {whereabouts_text(vm)}"
+
+
+def describe_unseen(cluster: Cluster, vm: VM) -> str | None:
+    """Say where the guest of a VM may run, although Pacemaker reports it as stopped; `None` if it
+    cannot. Pacemaker leaves an unmanaged guest running when it stops on a node, and knows of that
+    only from its history there."""
+    if vm.state is not VMState.STOPPED or vm.is_disabled or immovable_text(vm) is None:
+        return None
+    known = {each.node for each in vm.history if not each.pending}
+    known |= {each.node for each in cluster.fencing if each.status == "success"}
+    hosts = (node for node in cluster.nodes if node.kind is not NodeKind.GUEST)
+    offline = (node.name for node in hosts if node.state is NodeState.OFFLINE)
+    if nodes := [name for name in offline if name not in known]:
+        return f"{vm.id} was not probed on {all_of(nodes)}, where its guest may still be running"
+    return None
 
 
 def is_guarded_after_migration(vm: VM) -> bool:

@@ -16,7 +16,7 @@ from backends.analysis.blame import (
 )
 from backends.analysis.moves.footprint import occupied_bytes
 from backends.analysis.op_history import calls, failed_migration, places, was_started
-from backends.analysis.states import has_vanished, immovable_text, standing_text
+from backends.analysis.states import describe_unseen, has_vanished, immovable_text, standing_text
 from backends.model.cluster import LOST, VM, Cluster, Failure, VMState
 from backends.model.text import all_of
 
@@ -215,6 +215,8 @@ class GuestLedger:
         node = self._last.node(vm.node or "")
         if vm.maintenance and node is not None and not node.unclean and node.state in LOST:
             return None  # Pacemaker has left the node, and the guest; a fencing would erase this
+        if describe_unseen(self._last, vm):
+            return "may have stopped"
         if vm.state is VMState.STOPPED or is_lost(self._last, vm.node):
             return _STOPPED
         if vm.state in (VMState.FAILED, VMState.BLOCKED) and failed_migration(vm) is None:

@@ -36,3 +36,13 @@ def test_all_that_vmferry_says_is_true(line: str) -> None:
     result = run(Case.parse(line))
     assert not result.complaints, "\n".join(result.trace)
     assert str(result.case) == line
+
+
+def test_a_guest_that_no_probe_has_reached_is_not_called_stopped() -> None:
+    result = run(Case.parse("9542 said:cleanup source-stops-services@5 answer-lost@13"))
+    trace = "\n".join(result.trace)
+    [last_line] = [each for each in result.trace if "`cleanup web1 --yes` exits with 1" in each]
+    assert "web1 was not probed on alpha, where its guest may still be running" in last_line
+    assert "is stopped" not in last_line and "was stopped" not in last_line
+    assert '"web1 is not running"' in trace.partition("alpha was fenced")[2], trace
+    assert not result.complaints, trace

@@ -10,7 +10,7 @@ import shlex
 from collections.abc import Collection, Sequence
 
 from backends.analysis.remote import find_connection
-from backends.analysis.states import node_state_text, standing_text
+from backends.analysis.states import describe_unseen, node_state_text, standing_text
 from backends.journal.intents import AnyChangeIntent, BatchIntent, ChangeIntent
 from backends.model.change import ChangeKind, ChangeStep, ExpectedState
 from backends.model.cluster import Cluster
@@ -172,7 +172,7 @@ def describe_state(cluster: Cluster, intent: ChangeIntent) -> str:
     """Say in which state the VM or node of a change is."""
     vm, node = cluster.vm(intent.vm), cluster.node(intent.node or "")
     if vm is not None:
-        return standing_text(vm)
+        return describe_unseen(cluster, vm) or standing_text(vm)
     if node is None:
         return "its state is unknown"
     return f"{node.name} is {node_state_text(node.state)}"
