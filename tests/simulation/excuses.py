@@ -73,7 +73,7 @@ class Limit(StrEnum):
     RACE = "An event just before a command is not seen"
     STALE_ARRIVAL = "A guest can arrive on a replica that has just become stale"
     OUTDATED_RESULT = "A colleague can undo a fix before it has exited"
-    UNRECORDED_START = "The history can miss a guest that was just starting"
+    UNRECORDED = "The history can miss an outage of which Pacemaker records nothing"
 
 
 @dataclass(eq=False)

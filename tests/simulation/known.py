@@ -15,9 +15,16 @@ KNOWN_COMPLAINTS = {
     },
     # The DC dies while it starts spare.
     "8730 said:start operator-hesitates@1 dc-dies@4": {
-        Limit.UNRECORDED_START: [
+        Limit.UNRECORDED: [
             f"{command} spare was down on delta from 21.0 s to 31.0 s (its node died or was fenced)"
             for command in ("since: omits an outage:", "report: omits")
+        ]
+    },
+    # A standby stops the storage of a blocked VM, whose guest no monitor watches.
+    "9493 said:fence-test": {
+        Limit.UNRECORDED: [
+            "since: omits an outage: vault was down on alpha from 0.2 s to now (its process ended "
+            "without Pacemaker's doing)"
         ]
     },
     # A colleague sets allow-migrate=false on web1 while it waits for the migration of web2.
