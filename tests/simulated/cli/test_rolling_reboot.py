@@ -53,6 +53,25 @@ def test_it_stops_at_a_pause_and_goes_on_and_its_json_is_the_contract(vmferry: V
     assert backend.world.state.hosts["charlie"].boots == 2
 
 
+@pytest.mark.parametrize(
+    "way_on",
+    [
+        ["rolling-reboot --continue"],
+        ["rolling-reboot --continue --reboot reboot"],
+        ["rolling-reboot --end", "unstandby charlie", "rolling-reboot charlie"],
+    ],
+)
+def test_it_never_continues_with_another_reboot_command_than_the_one_typed(vmferry, way_on):
+    backend = small()
+    assert vmferry("rolling-reboot", "charlie", "--pause", "before", "--yes", on=backend).code == 0
+    ended = vmferry("rolling-reboot", "--continue", "--reboot", "kexec", "--yes", on=again(backend))
+    assert ended.code == 4 and "leave out --reboot" in ended.err
+    assert backend.world.state.hosts["charlie"].boots == 1
+    for line in way_on:
+        assert vmferry(*line.split(), "--yes", on=again(backend)).code == 0
+    assert backend.world.state.hosts["charlie"].boots == 2
+
+
 def test_no_failback_is_in_the_plan_and_holds_after_a_pause(vmferry: Vmferry) -> None:
     backend = small()
     words = ("rolling-reboot", "charlie", "--no-failback", "--pause", "after", "--yes")

@@ -59,6 +59,7 @@ from tui.cli.runner.run import Invocation, invoke
 from tui.cli.runner.subject import Subject
 from tui.cli.session import Session
 
+_TYPED = click.core.ParameterSource.COMMANDLINE
 _PAUSES = {
     "before": (Pause.BEFORE,),
     "after": (Pause.AFTER,),
@@ -230,7 +231,8 @@ def rolling_reboot(
     if end:
         return invoke(session, given, "rolling-reboot", partial(_end, start=start))
     if go_on:
-        rest = partial(_continue, update=update, skip_update=skip_update)
+        is_typed = click.get_current_context().get_parameter_source("command") is _TYPED
+        rest = partial(_continue, words if is_typed else (), update=update, skip_update=skip_update)
         return invoke(session, given, "rolling-reboot", rest)
     pauses = _PAUSES.get(pause or "", ())
     update = "" if no_update else update
@@ -372,16 +374,25 @@ def _report_if_over(cli: Invocation) -> bool:
     return True
 
 
-async def _continue(cli: Invocation, *, update: str | None, skip_update: bool) -> None:
+async def _continue(
+    command: tuple[str, ...], cli: Invocation, *, update: str | None, skip_update: bool
+) -> None:
     """With --yes, problems that are new since the plan are not accepted: they end it again.
 
     With nothing left to continue, it is refused: a script's loop over the pauses ends by that.
+    `command`: that of --reboot, which such a loop may repeat.
     """
     with lock_reboot(cli.context):
         await cli.prepare()
     proposal = await propose_rest(
         cli.context, accept_problems=not cli.given.yes, update=update, skip_update=skip_update
     )
+    if command and command != proposal.plan.reboot.command:
+        raise Refused(
+            "--continue cannot change how the nodes are rebooted",
+            fix=f"leave out --reboot, or run `{GIVE_UP}`, end the standby that it leaves with "
+            "`vmferry unstandby NODE`, and begin again",
+        )
     await _offer(cli, proposal)
 
 
