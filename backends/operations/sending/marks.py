@@ -48,7 +48,7 @@ def _read_login() -> str:
     """Return `user@host` of this process, in ASCII."""
     try:
         user = getpass.getuser()
-    except KeyError, OSError:  # a user id without a name, as in a container
+    except OSError:  # a user id without a name, as in a container
         user = str(os.getuid())
     return _to_ascii(f"{user}@{socket.gethostname()}")
 

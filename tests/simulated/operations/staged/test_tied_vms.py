@@ -15,7 +15,7 @@ from backends.operations.workflows.evacuation.proposal import propose_evacuation
 from backends.operations.workflows.move.proposal import MoveOptions, propose_move, propose_moves
 from backends.operations.workflows.move.returns import plan_returns
 from support.operations.acts import evacuate, rescue
-from support.operations.scene import boots, living, place, rebooted, typed
+from support.operations.scene import boots, left_behind, living, place, rebooted, typed
 from support.operations.staged import StagedCluster
 from support.waiting import until
 from support.workflow_helpers import (
@@ -201,3 +201,16 @@ async def test_a_pair_waits_together_for_a_backup(backend, context, busy):
     asyncio.get_running_loop().call_later(30, setattr, guest, "job", None)
     await confirm_and_run(proposal)
     assert list_places(backend) == {"bravo"}
+
+
+async def test_the_queue_goes_on_once_a_vm_that_moves_along_has_arrived(backend, context):
+    await confirm_and_run(await propose_move(context, [PRIMARY, "web2"], "charlie"))
+    assert {*list_places(backend), place(backend, "web2")} == {"charlie"}
+
+
+async def test_the_queue_stops_if_a_vm_that_moves_along_needs_a_recovery(backend, context):
+    backend.world.fail_next_migration(FOLLOWER, "migrate_from")
+    proposal = await propose_move(context, [PRIMARY, "web2"], "charlie")
+    error = await failure_of(confirm_and_run(proposal))
+    assert str(error).startswith(f"{FOLLOWER} keeps running on charlie")
+    assert (place(backend, "web2"), left_behind(backend)) == ("bravo", [])
