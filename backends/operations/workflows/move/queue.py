@@ -429,7 +429,7 @@ class MoveQueue(QueueControl):
 
     async def _wait_for_companions(self, run: Run) -> bool:
         """Recover the VMs that had to move along, as by a colocation, and whose migrations have
-        failed. Return whether any needed that. Stop the queue if one did not arrive."""
+        failed. Return whether any needed that. Stop the queue if one had a setback."""
         is_due = run.safeguards.tied and self._state.having(ItemState.DONE)
         if self._state.stopped is not None or not is_due:
             return False
@@ -438,7 +438,7 @@ class MoveQueue(QueueControl):
         given_up = [item.vm for item in self._state.having(ItemState.FAILED)]
         if run.supervisor.list_setbacks(given_up) or any(map(blocking_migration, tied)):
             self._error = WorkflowFailed(
-                "a VM that had to move with the others did not reach its target"
+                "the migration of a VM that had to move with the others failed"
             )
             self.halt("a migration failed")
         return had_rescue

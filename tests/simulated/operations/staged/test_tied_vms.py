@@ -209,8 +209,10 @@ async def test_the_queue_goes_on_once_a_vm_that_moves_along_has_arrived(backend,
 
 
 async def test_the_queue_stops_if_a_vm_that_moves_along_needs_a_recovery(backend, context):
+    backend.world.guest(FOLLOWER).after = (PRIMARY,)
     backend.world.fail_next_migration(FOLLOWER, "migrate_from")
     proposal = await propose_move(context, [PRIMARY, "web2"], "charlie")
     error = await failure_of(confirm_and_run(proposal))
     assert str(error).startswith(f"{FOLLOWER} keeps running on charlie")
+    assert "did not reach" not in str(error)
     assert (place(backend, "web2"), left_behind(backend)) == ("bravo", [])
