@@ -40,7 +40,12 @@ from backends.analysis.health.holdups import (
     advise_manual_fencing,
     list_lost_members,
 )
-from backends.analysis.health.leftovers import find_block_ends, judge_left_off, judge_leftovers
+from backends.analysis.health.leftovers import (
+    find_block_ends,
+    judge_left_off,
+    judge_leftovers,
+    list_leftovers,
+)
 from backends.analysis.health.lifting import advise_on_bans
 from backends.analysis.health.migrations import judge_migrations
 from backends.analysis.health.power import is_expected, judge_power
@@ -167,7 +172,7 @@ class HealthAssessor:
             return
         failures = _by_resource(cluster.failures)
         before, self._vms = self._vms, {}
-        block_ends = find_block_ends(cluster)
+        block_ends = find_block_ends(list_leftovers(cluster))
         for vm in vms:
             mobility, fault = known.mobilities.get(vm.id), faults.get(vm.node or "", "")
             own, last = failures.pop(vm.id, ()), before.get(vm.id)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from datetime import datetime
 
 from backends.analysis.constraints import is_under_way
@@ -121,11 +121,11 @@ def list_leftovers(cluster: Cluster) -> list[Record]:
     return [each for each in cluster.records if not is_under_way(cluster, each)]
 
 
-def find_block_ends(cluster: Cluster) -> dict[str, str]:
-    """Return when the `on-fail=block` ends that a dead operation has left, by VM."""
+def find_block_ends(records: Iterable[Record]) -> dict[str, str]:
+    """Return when the `on-fail=block` of these records ends, by VM."""
     return {
         record.resource: setting.until
-        for record in list_leftovers(cluster)
+        for record in records
         for setting in record.in_force
         if setting.name == ON_FAIL and setting.until is not None
     }

@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator, Collection
 from contextlib import asynccontextmanager
 
 from backends.aio.limits import stretch
-from backends.analysis.health.leftovers import advise_on_unreadable
+from backends.analysis.health.leftovers import advise_on_unreadable, find_block_ends
 from backends.backend import Backend
 from backends.journal.intents import SupervisionIntent
 from backends.model.cluster import Cluster
@@ -20,6 +20,7 @@ from backends.model.migration import DEFAULT_MAX_PAUSE_MS, MigrationPolicy
 from backends.model.plan import ActionKind
 from backends.model.record import Record, describe_settings
 from backends.model.replace import replace
+from backends.model.text import all_of
 from backends.operations.checks.bystanders import find_dependents
 from backends.operations.checks.companions import find_companions
 from backends.operations.checks.on_fail_block import needs_block, protections
@@ -41,6 +42,7 @@ from backends.operations.states import (
     wait_until_settled,
 )
 from backends.operations.supervising.rescue.location import FENCED_WITHIN_S
+from backends.operations.supervising.rescue.recovery import blocking_migration
 from backends.pacemaker.cib.overrides import as_records
 
 BEGINS_WITHIN_S = 30.0
@@ -183,6 +185,9 @@ def _require_all_reverted(run: Run) -> None:
     left = [each for each in run.records if each.settings and _is_safeguard_left(each)]
     if left:
         what = "; ".join(f"{each.resource} still has {describe_settings(each)}" for each in left)
+        blocked = {vm.id for vm in run.cluster.vms if blocking_migration(vm)}
+        if restarted := sorted(blocked.intersection(find_block_ends(left))):
+            what += f"; Pacemaker will then restart {all_of(restarted)}"
         fix = f"`vmferry clear {left[0].cause}` reverts that once it is safe"
         raise WorkflowFailed(what, fix=fix)
 

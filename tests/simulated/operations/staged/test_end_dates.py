@@ -5,18 +5,24 @@ from __future__ import annotations
 import asyncio
 from contextlib import asynccontextmanager
 
+import pytest
+
 from backends.analysis.health.assessment import judge_health
 from backends.analysis.health.problems import HealthInputs
 from backends.journal.store import Journal
+from backends.model.change import ChangeKind
 from backends.model.commands import constraint_commands, op_commands, resource_commands
 from backends.operations.progress import Stage
 from backends.operations.sending.renewal import keep_holds
 from backends.operations.supervising.supervisor import start_operation
+from backends.operations.workflows.change.commands import plan_change
+from support.operations.acts import make_change
 from support.operations.scene import calm, typed
 from support.operations.states import STOPPED, with_vm
+from support.storage.replicas import connected, on_drbd, split
 from support.virtual_clock import virtually
 from support.waiting import until
-from support.workflow_helpers import found
+from support.workflow_helpers import carry_out, failure_of, found
 
 HOUR_S = 3600
 
@@ -92,6 +98,30 @@ async def test_a_blocked_vm_is_shown_with_the_time_of_its_restart_and_the_way_ou
         boots = backend.world.guest("web1").boots
         await pass_an_hour(backend)
         assert (backend.world.guest("web1").boots, is_held(backend)) == (boots + 1, False)
+
+
+@pytest.mark.parametrize("is_stale", [False, True])
+async def test_a_block_keeps_its_date_unless_the_target_has_stale_data(backend, journal, is_stale):
+    """A colleague's ban keeps vmferry from recovering the VM."""
+    guest = backend.world.guest("web1")
+    guest.migration_speed_bytes_per_s, boots = 4 << 20, guest.boots
+    backend.world.guest("web2").after = ("web1",)
+    on_drbd(backend, "web1", connected())
+    typed(backend, *resource_commands.set_meta("web1", "is-managed", "false").argv)
+    typed(backend, *constraint_commands.ban("web1", "alpha").argv)
+    await backend.refresh()
+    manage = plan_change(backend.cluster, ChangeKind.MANAGE, "web1")
+    failure = asyncio.create_task(failure_of(carry_out(make_change, backend, manage, journal)))
+    await until(lambda: getattr(backend.cluster.migration("web1"), "percent", 0), "the copy")
+    if is_stale:
+        on_drbd(backend, "web1", split("alpha"))
+    else:
+        backend.world.fail_next_migration("web1")
+    error = str(await failure)
+    assert "web1 stays blocked" in error
+    assert ("Pacemaker will then restart web1" in error) is not is_stale
+    await pass_an_hour(backend)
+    assert (guest.boots == boots, is_held(backend)) == (is_stale, is_stale)
 
 
 async def test_the_hold_of_a_guest_whose_probes_have_found_nothing_gets_no_date(backend, tmp_path):
