@@ -30,6 +30,7 @@ One whose `what` begins with its place has no `where`.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Self
 
 from backends.model.concealment import conceal
 from backends.model.text import count_colons
@@ -40,6 +41,7 @@ class VmferryError(Exception):
 
     ending: str | None = None
     """After a failed migration, the sentence that says where its guest is. It is shown last."""
+    _quoted: frozenset[str] = frozenset()
 
     def __init__(self, what: str, *, where: str | None = None, fix: str | None = None) -> None:
         self.what = conceal(str(what))
@@ -52,9 +54,15 @@ class VmferryError(Exception):
         """What failed and where, without the fix."""
         return f"{self.where}: {self.what}" if self.where else self.what
 
+    def quoting(self, *errors: VmferryError | None) -> Self:
+        """Note that its text contains those of these errors, and return it."""
+        for error in filter(None, errors):
+            self._quoted |= {error.text, *error._quoted}
+        return self
+
     def quotes(self, sentence: str) -> bool:
-        """Whether it has this whole sentence, which then need not be repeated."""
-        return sentence in self.text
+        """Whether it is, or was made of, an error with this text. That need not be repeated."""
+        return sentence == self.text or sentence in self._quoted
 
     def __str__(self) -> str:
         return f"{self.text} — {self.fix}" if self.fix else self.text
@@ -173,4 +181,4 @@ def join_errors(errors: Sequence[VmferryError]) -> VmferryError:
     fixes = dict.fromkeys(error.fix for error in errors if error.fix)
     joined = WorkflowFailed("; ".join(texts), fix="; ".join(fixes) or None)
     joined.ending = " ".join(error.ending for error in errors if error.ending) or None
-    return joined
+    return joined.quoting(*errors)

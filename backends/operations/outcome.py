@@ -134,7 +134,7 @@ def conclude(setbacks: Sequence[Setback], cluster: Cluster, vms: Collection[str]
     new = (each for each in causes if not any(state.quotes(each.error.text) for state in states))
     worded = [*map(_word_cause, new)]
     joined = join_errors([*states, *worded[:1]])
-    error = _Concluded(joined.what, where=joined.where, fix=joined.fix)
+    error = _Concluded(joined.what, where=joined.where, fix=joined.fix).quoting(joined)
     error.setbacks = setbacks
     distinct_causes = tuple(dict.fromkeys(map(str, worded)))
     return Conclusion(error, further_causes=distinct_causes[1:])
@@ -162,9 +162,10 @@ def _divide_setbacks(
 
 def _word_cause(setback: Setback) -> VmferryError:
     """Return the setback's error, which begins with "before that" if it is no longer true."""
+    error = setback.error
     if not setback.is_past:
-        return setback.error
-    return WorkflowFailed(f"before that, {setback.error.text}", fix=setback.error.fix)
+        return error
+    return WorkflowFailed(f"before that, {error.text}", fix=error.fix).quoting(error)
 
 
 def describe_news(places: Mapping[str, str | None], cluster: Cluster) -> list[str]:

@@ -30,8 +30,8 @@ PARSERS = (
     "tui/cli/config.py",
 )
 """These read what other programs, or old releases, have written."""
-EXCUSED = re.compile(r"# .*'s words$|^return sentence in self.text$")
-"""A line that says whose words it reads, and `VmferryError.quotes`, which takes whole sentences."""
+EXCUSED = re.compile(r"# .*'s words$")
+"""A line that says whose words it reads."""
 
 
 def find_cuts(source: str) -> Iterator[int]:

@@ -207,4 +207,4 @@ def _make_series_error(error: VmferryError, names: Sequence[str], failed: int) -
     if not_begun := names[failed + 1 :]:
         texts.append(f"not started for {some_of(not_begun)}")
     fix = error.fix if isinstance(error, WorkflowFailed) else None
-    return WorkflowFailed("; ".join(texts), fix=fix)
+    return WorkflowFailed("; ".join(texts), fix=fix).quoting(error)

@@ -15,7 +15,7 @@ from backends.analysis.moves.exclusions import Exclusion, Reason, is_lost
 from backends.analysis.states import node_state_text
 from backends.analysis.surprises import GuestLedger
 from backends.model.cluster import Cluster, Migration, Phase
-from backends.model.errors import TimedOut, VmferryError, WorkflowFailed
+from backends.model.errors import TimedOut, VmferryError, WorkflowFailed, join_errors
 from backends.model.plan import Action, ActionKind
 from backends.model.text import some_of
 from backends.operations.checks.bystanders import find_dependents
@@ -113,10 +113,11 @@ class ClosingCheck:
             surprises = self._supervisor.expectations.describe_missed()
         if surprises:
             fix = f"`vmferry why {next(iter(surprises))}` explains what happened"
-            texts = [*dict.fromkeys(surprises.values())]
+            texts = [*surprises.values()]
             if self._subject not in surprises and (own := self._ledger.describe(self._subject)):
                 texts.append(own)
-            raise await self._conclude([Setback(WorkflowFailed("; ".join(texts), fix=fix), {})])
+            error = join_errors([WorkflowFailed(each, fix=fix) for each in texts])
+            raise await self._conclude([Setback(error, {})])
 
     def waive(self) -> None:
         """Skip the check of the guests at the end of `watching`, when no further command

@@ -115,19 +115,21 @@ async def recover(
             return WorkflowFailed(
                 f"{vm.id} stays blocked after its migration {end}; {error.text}",
                 fix=f"fix the cause, then `vmferry abort {vm.id}` recovers it",
-            )
+            ).quoting(error)
         if died:
             what = f"{what}, and its guest has died"
         if removed := describe_removed(constraints, backend.cluster, vm.id):
             what += f"; {removed}"
-        return WorkflowFailed(f"{error.text}; {what}", fix=error.fix or why)
+        return WorkflowFailed(f"{error.text}; {what}", fix=error.fix or why).quoting(error, abort)
     now = require_vm(backend.cluster, vm.id)
     if blocking_migration(now) is not None:
         return WorkflowFailed(f"{vm.id} is blocked again; its next migration failed too", fix=why)
     if removed := describe_removed(constraints, backend.cluster, vm.id):
         what += f"; {removed}"
     what = f"{vm.id} keeps running on {now.node}; {what}"
-    return MigrationAborted(what, fix=abort.fix) if abort else WorkflowFailed(what, fix=why)
+    if abort is not None:
+        return MigrationAborted(what, fix=abort.fix).quoting(abort)
+    return WorkflowFailed(what, fix=why)
 
 
 def _goes_on_with_tied(run: Run, vm: VM, failed: Operation) -> bool:

@@ -93,7 +93,7 @@ async def give_up(run: Run, intent: EvacuationIntent, cause: VmferryError) -> No
             f"To remove them, run `{shlex.join(('vmferry', 'clear', ','.join(held)))}`"
         )
     why = f"before that, {cause.text}" if describe_news(places, cluster) else cause.text
-    raise WorkflowFailed(f"{state}; {why}", fix="; ".join(fixes) or None)
+    raise WorkflowFailed(f"{state}; {why}", fix="; ".join(fixes) or None).quoting(cause)
 
 
 @dataclass

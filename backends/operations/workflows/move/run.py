@@ -183,7 +183,7 @@ def _explain_end(ended: EndedMove, beside: Sequence[str]) -> WorkflowFailed:
     is_unharmed = outcome.end in (*GUARDED, MoveOutcome.CALLED_OFF)
     if abort is not None and is_unharmed and vm is not None and vm.node == intent.source:
         why = abort.explanation
-        return MigrationAborted(f"{standing_text(vm)}; {why.what}", fix=why.fix)
+        return MigrationAborted(f"{standing_text(vm)}; {why.what}", fix=why.fix).quoting(why)
     return explain_failed_move(ended.before, cluster, intent, outcome.end, beside)
 
 

@@ -269,7 +269,7 @@ class _Round:
         raise WorkflowFailed(
             f"{with_reason(stopped, error.text)}. Now {describe_progress(cluster, self._entry)}",
             fix=self._advise_after_failure(node, error),
-        ) from error
+        ).quoting(error) from error
 
     def _advise_after_failure(self, node: str | None, error: VmferryError) -> str:
         """Say what the operator has to fix, and how to continue or give up afterwards."""
