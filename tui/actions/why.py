@@ -15,7 +15,6 @@ from backends.analysis.health.problems import Health, Suggestion
 from backends.analysis.health.restarts import UP
 from backends.analysis.health.text import moment_of, step_text
 from backends.analysis.preconditions import unprotected
-from backends.analysis.states import Presence, presence
 from backends.history.why.placement import explain_placement
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
@@ -208,12 +207,10 @@ def _choose_placement(
 
 
 def _list_keys(cluster: Cluster, subject: str) -> tuple[Suggestion, ...]:
-    """What to press for a VM that migrates, or that was stopped. Problems have their own steps."""
+    """What to press for a VM that migrates. Problems have their own steps."""
     vm = cluster.vm(subject)
-    if vm is None or cluster.history_position is not None:
+    if vm is None or cluster.history_position is not None or cluster.migration(subject) is None:
         return ()
-    if cluster.migration(subject) is None:
-        return (Suggestion("start it", key="P"),) if presence(cluster, vm) is Presence.OFF else ()
     allow = "allow more downtime, so that the migration can finish"
     if unprotected(cluster, vm) is not None:  # It can be neither aborted nor guarded.
         return (Suggestion(allow, key=DOWNTIME.key),)

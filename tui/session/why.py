@@ -22,6 +22,7 @@ from backends.analysis.health.problems import (
 from backends.analysis.health.text import details, headline, step_text
 from backends.analysis.placement import in_words
 from backends.analysis.remedies import findings_for, fix_for
+from backends.analysis.states import Presence, presence
 from backends.doctor.text import fix_lines
 from backends.history.why.counterfactuals import ENDS_GUEST
 from backends.history.why.text import Narrator, outage_text
@@ -123,13 +124,15 @@ def describe_present(
         causes = [each for each in causes if each.kind is not ProblemKind.MOVE]
         if note.grade is Grade.WARNING and all(e.grade is not Grade.ERROR for e in causes):
             causes, note = [*causes, note], None
+    if vm is not None and presence(cluster, vm) is Presence.OFF and not assessment.health.power:
+        steps = (*steps, Suggestion("start it", shlex.join(("vmferry", "start", subject)), "P"))
     offered = {step.key for cause in causes for step in cause.steps}
     steps = [step for step in steps if step.key not in offered]
     for number, cause in enumerate(causes):
         if cause.kind is ProblemKind.COPY:
             causes[number], steps = replace(cause, steps=(*cause.steps, *steps)), []
     if cluster.history_position is not None:  # The past cannot be changed.
-        causes, note = [replace(cause, steps=()) for cause in causes], None
+        causes, note, steps = [replace(cause, steps=()) for cause in causes], None, []
     is_migrating = cluster.migration(subject) is not None
     return Present(placement, assessment.health, tuple(causes), note, tuple(steps), is_migrating)
 
@@ -241,10 +244,15 @@ def _tell_state(present: Present, past: Explanation, *, verbose: bool) -> Iterat
     is_known = is_explained and now.subject in _list_down(present)
     if verbose or not (is_known or any(each.text == now.text for each in causes)):
         yield _part(Rank.STATE, now.text, Style.STRONG)
+    if verbose or not is_explained:
+        yield from _tell_reasons(present, past, verbose=verbose)
     yield Part(Rank.ADVICE, [*map(_advise, present.steps)])
-    if is_explained and not verbose:
-        return
-    steps = {step.text for cause in causes for step in cause.steps}
+
+
+def _tell_reasons(present: Present, past: Explanation, *, verbose: bool) -> Iterator[Part]:
+    """Say what decides the place of a VM, in general and then node by node."""
+    now = present.placement
+    steps = {step.text for cause in present.causes for step in cause.steps}
     for reason in (*now.reasons, *(now.failures if verbose or not past.failures else ())):
         if reason not in steps:
             yield _indented(Rank.REASON, reason)

@@ -120,6 +120,11 @@ def test_why_of_now_as_json(vmferry: Callable[..., Ended]) -> None:
     assert {place["score"] for place in now["places"]} == {-1_000_000}
 
 
+def test_why_names_the_command_that_starts_a_disabled_vm(vmferry) -> None:
+    said = vmferry("demo", "--scenario", "calm", "why", "staging").out
+    assert said.count("vmferry start staging") == 1 and "still a problem" not in said
+
+
 def test_why_of_a_node_tells_what_keeps_vms_from_it(vmferry: Callable[..., Ended]) -> None:
     backend = SimulatedBackend(3, 12, 1, 100, "calm")
     backend.world.execute(("crm_standby", "--node", "bravo", "--update", "on"))
