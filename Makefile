@@ -14,6 +14,9 @@ COMMA  := ,
 ifdef PACEMAKER
 export VMFERRY_LAB_PACEMAKER := $(abspath $(PACEMAKER))
 endif
+ifdef ACCEL
+export VMFERRY_LAB_ACCEL := $(ACCEL)
+endif
 
 # The versions of Python that vmferry supports, and the one that its packages bundle.
 PYTHONS := $(shell sed -n 's/.*"Programming Language :: Python :: \(3\.[0-9]*\)".*/\1/p' pyproject.toml)
@@ -34,6 +37,7 @@ help:
 	@echo '                  SUITE= one of: $(SUITES); SHARE=2/5;'
 	@echo '                  RELEASE= the Debian of its nodes: bookworm, trixie, sid;'
 	@echo '                  PACEMAKER= a folder with compiled sources of Pacemaker, for its nodes;'
+	@echo '                  ACCEL=kvm as for make lab;'
 	@echo '                  PROFILE=enterprise for nodes like those of RHEL and SLES;'
 	@echo '                  with SUITE=stacks: PROFILE= selects, RECORD=1 records for make test'
 	@echo 'make test-search  random clusters and operations on the lab (root); SEEDS=1-20, RELEASE=, REPLAY='
@@ -41,7 +45,9 @@ help:
 	@echo 'make check        ruff, mypy, import contracts, shellcheck'
 	@echo 'make format       format the code, and let ruff fix what it can'
 	@echo 'make lab          a real cluster on this machine, and the board on it (root); RELEASE=; PACEMAKER=;'
-	@echo '                  PROFILE=enterprise, or any of: ceph,gluster,virtlockd,ipmi,links,tls'
+	@echo '                  PROFILE=enterprise, or any of: ceph,gluster,virtlockd,ipmi,links,tls;'
+	@echo '                  ACCEL=kvm runs the guests on KVM. Commit first: a machine whose KVM is'
+	@echo '                  implemented in software was once lost after such a lab had been killed'
 	@echo 'make lab-down     take that cluster down'
 	@echo 'make machines     two emulated machines with shared storage, and the board on them (root);'
 	@echo '                  PROFILE= one of: gfs2 lvmlockd ocfs2 drbd sbd'

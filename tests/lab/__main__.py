@@ -70,9 +70,9 @@ def _do(arguments: argparse.Namespace) -> None:
 
 def _board(base: str | None, release: str | None, profile: list[str]) -> None:
     """Become the board on a lab, which is brought up if there is none."""
-    try:
+    if (base_directory(base) / "nodes.txt").exists():
         lab = Lab.attach(base)
-    except LabError:
+    else:
         print("building three nodes …", flush=True)
         lab = Lab.up(3, base, release=release, stacks=profile)
     if not set(profile) <= set(lab.stacks):

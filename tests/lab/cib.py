@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element, SubElement
 
-from lab import bmc, files
+from lab import accelerator, bmc, files
 
 MEMORY_MIB = 128
 MONITOR_S = 60
@@ -76,8 +76,11 @@ def domain_xml(vm: VM) -> str:
     """The libvirt configuration of a VM."""
     identity = uuid.uuid5(uuid.NAMESPACE_DNS, f"lab-{vm.name}")
     usual = {each.name: f"41:{number:02x}" for number, each in enumerate(VMS, 1)}
+    chosen = accelerator.choose()
     return files.fill(
         "domain.xml",
+        domain_type=chosen.domain_type,
+        emulator=chosen.emulator,
         name=vm.name,
         domain=vm.domain_name,
         uuid=identity,

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from lab import cache, inquest, releases, stacks
+from lab import accelerator, cache, inquest, releases, stacks
 from lab.lab import Lab
 from lab.system import LabError
 
@@ -46,6 +46,7 @@ def pytest_sessionstart(session: pytest.Session) -> None:
         if os.geteuid():
             pytest.exit("these tests need root; `make test` does not", pytest.ExitCode.USAGE_ERROR)
         try:
+            accelerator.require()
             cache.prepare()
             stacks.install(stacks.choose())
             releases.prepare(releases.of_nodes(None, NODES))

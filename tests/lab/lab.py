@@ -12,7 +12,20 @@ from types import TracebackType
 from typing import Self
 from xml.etree.ElementTree import Element
 
-from lab import bmc, cache, enterprise, inquest, keeper, network, pace, releases, reset, seed, site
+from lab import (
+    accelerator,
+    bmc,
+    cache,
+    enterprise,
+    inquest,
+    keeper,
+    network,
+    pace,
+    releases,
+    reset,
+    seed,
+    site,
+)
 from lab.cib import VM
 from lab.cluster import Cluster
 from lab.consoles import Consoles, Silent
@@ -103,6 +116,7 @@ class Lab:
         if lab.network.keeper_pid:
             raise LabError(f"a lab is up already in {lab.base}")
         lab.down()
+        accelerator.require()
         cache.prepare()
         install(stacks)
         releases.prepare(of)
@@ -120,6 +134,7 @@ class Lab:
             if is_site:
                 write(lab.base / "site", "")
             store_fleet(lab.base, fleet)
+            accelerator.store(lab.base)
             for name in stacks:
                 write(lab.base / "stacks" / name, "")
             if "ipmi" in stacks:
@@ -133,12 +148,14 @@ class Lab:
 
     @classmethod
     def attach(cls, base: str | Path | None = None) -> Self:
-        """Find a lab that is up. Raises LabError where there is none."""
+        """Find a lab that is up. Raises LabError where there is none, or if it does not have the
+        accelerator that was asked for."""
         directory = base_directory(base)
         try:
             lines = (directory / "nodes.txt").read_text().splitlines()
         except FileNotFoundError:
             raise LabError(f"no lab is up in {directory}") from None
+        accelerator.follow(directory)
         nodes, of = zip(*(line.split() for line in lines), strict=True)
         stacks = sorted(each.name for each in directory.glob("stacks/*"))
         is_site = (directory / "site").exists()

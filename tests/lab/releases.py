@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from lab import cache, packages
+from lab import accelerator, cache, packages
 from lab.system import LabError, call, write
 
 HOST = "host"
@@ -32,8 +32,11 @@ class Root:
 
     @property
     def capabilities(self) -> Path:
-        """What libvirt found out about the emulator there; of no use with another emulator."""
-        return cache.CAPABILITIES / (self.directory.name or HOST)
+        """What libvirt found out about the emulator there; of no use with another emulator, or
+        another accelerator."""
+        name = self.directory.name or HOST
+        is_kvm = accelerator.choose() is accelerator.KVM
+        return cache.CAPABILITIES / (f"{name}-kvm" if is_kvm else name)
 
     def text(self, path: str) -> str:
         return (self.directory / path).read_text()

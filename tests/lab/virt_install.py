@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from lab import accelerator
 from lab.cib import MEMORY_MIB
 from lab.lab import Lab
 from lab.network import address
@@ -84,13 +85,15 @@ def _install(
     network: str = "bridge=br-vm",
 ) -> None:
     """Define and start a guest. Its other devices are the defaults of `virt-install`."""
+    chosen = accelerator.choose()
     call(
         *lab.network.prefix(),
         *("virt-install", f"--connect=qemu+tcp://{address(node)}/system", f"--name={name}"),
-        *("--import", "--noautoconsole", "--virt-type=qemu", "--vcpus=1", "--graphics=vnc"),
+        *("--import", "--noautoconsole", "--vcpus=1", "--graphics=vnc"),
+        f"--virt-type={chosen.domain_type}",
         *firmware,
         f"--memory={MEMORY_MIB}",
-        f"--boot=emulator=/opt/lab/qemu-system-x86_64,kernel_args=lab.name={name}",
+        f"--boot=emulator={chosen.emulator},kernel_args=lab.name={name}",
         f"--disk={disk},driver.type=qcow2,cache=none",
         f"--network={network}",
         f"--serial=pty,log.file=/srv/lab/console/{name}.log,log.append=on",

@@ -1,4 +1,4 @@
-<domain type='qemu'>
+<domain type='$domain_type'>
   <name>$domain</name>
   <uuid>$uuid</uuid>
   <memory unit='MiB'>$memory_mib</memory>
@@ -14,7 +14,7 @@
   <on_reboot>restart</on_reboot>
   <on_crash>destroy</on_crash>
   <devices>
-    <emulator>/opt/lab/qemu-system-x86_64</emulator>
+    <emulator>$emulator</emulator>
     <disk type='$disk_type' device='disk'>
       <driver name='qemu' type='raw' cache='none'/>
       $source

@@ -334,8 +334,10 @@ static void check_memory(void) {
 
 /* ---- Time ---- */
 
-/* Acknowledges the timer; that it woke the processor is all that is wanted. */
-asm(".globl woken\nwoken: push %eax; mov $0x20, %al; out %al, $0x20; pop %eax; iret");
+/* Acknowledges the timer; that it woke the processor is all that is wanted. A KVM that is
+   implemented in software has no `iret` without paging. `ret $8` leaves interrupts off instead, which
+   the main loop would do next. */
+asm(".globl woken\nwoken: push %eax; mov $0x20, %al; out %al, $0x20; pop %eax; ret $8");
 extern void woken(void);
 
 static void start_timer(void) {

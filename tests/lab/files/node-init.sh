@@ -16,7 +16,6 @@ mount -t overlay "lab-$node" -o "lowerdir=$directory/lower,upperdir=$directory/u
 mount -t proc proc "$root/proc"
 mount -t sysfs -o ro sysfs "$root/sys"
 
-# No /dev/kvm: it may exist on the host and not work.
 mount -t tmpfs -o mode=755,size=1m dev "$root/dev"
 while read -r name minor; do
   mknod -m 666 "$root/dev/$name" c 1 "$minor"
@@ -28,6 +27,11 @@ random 8
 urandom 9
 X
 mknod -m 666 "$root/dev/tty" c 5 0
+# Only on request: KVM may exist on the host and not work.
+if [ -e "$base/kvm" ]; then
+  cp -RL /dev/kvm "$root/dev/kvm"
+  chmod 666 "$root/dev/kvm"
+fi
 mkdir "$root/dev/pts" "$root/dev/shm" "$root/dev/net" "$root/dev/mapper"
 mknod -m 600 "$root/dev/net/tun" c 10 200
 mount -t devpts -o newinstance,ptmxmode=0666,mode=620,gid=5 devpts "$root/dev/pts"
