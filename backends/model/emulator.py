@@ -12,12 +12,23 @@ from backends.model.findings import Probe
 Version = tuple[int, ...]
 
 # libvirt tells the version of a running QEMU only through its monitor, which taints the domain.
-# The process keeps its program even after an update has replaced the file.
+# The process keeps its program even after an update has replaced the file. A library also has a
+# part that is not writable, and a file with the guest's memory has none.
 _RUNNING = r"""
 read -r pid <"/run/libvirt/qemu/$1.pid"
 grep -a -o -e 'QEMU emulator version [0-9.]*' -e ZSTD_compressStream2 "/proc/$pid/exe"
 readlink "/proc/$pid/exe" && grep Cpus_allowed: "/proc/$pid/status"
+echo "flash: $(grep -a -c pflash "/proc/$pid/cmdline")"
+awk '$6 ~ /^\// { path = substr($0, index($0, "/")); if ($2 ~ /w/) data[path]; else code[path] }
+END { for (path in data) if (!(path in code)) print "maps " path; if (NR) print "end of maps" }
+' "/proc/$pid/maps"
 """
+_NO_LASTING_MEMORY = re.compile(
+    r"(/memfd:.*|/\[aio]|/dev/zero|/SYSV\w+|.*/qemu_back_mem\.[^/]*) \(deleted\)"
+    r"|/dev/(vfio/|vhost-|dri/|infiniband/|nvidia).*"
+)
+"""Files that each QEMU makes anew, as for huge pages, and the registers of devices. Any other file
+may still exist on the target, even if somebody has deleted it here."""
 _USUAL_PATH = re.compile(r"^/usr/(libexec/qemu-kvm|bin/qemu-system-)", re.MULTILINE)
 INSTALLED_ZSTD = Probe(
     "installed zstd",
@@ -34,6 +45,16 @@ class Emulator(Struct, frozen=True):
     """False for a QEMU in an unusual place, since nothing is known of its twin on the target."""
     cpus: int = 0
     """On how many CPUs the threads of a migration may run. `emulatorpin` confines them."""
+    memory_files: tuple[str, ...] | None = None
+    """The files with memory of the guest that outlast QEMU; `None` if they are not known."""
+    has_flash: bool = True
+    """Whether it may have UEFI, whose code and variables a target loads from its own files."""
+
+    @property
+    def arrives_in_empty_memory(self) -> bool:
+        """Whether a target is known to begin with nothing but zeros. Parallel streams rely on that,
+        and do not write the pages that are empty (QEMU's commit 5ef7e26bdb)."""
+        return self.memory_files == () and not self.has_flash
 
 
 def running_probe(domain: str) -> Probe:
@@ -44,10 +65,14 @@ def running_probe(domain: str) -> Probe:
 def parse_emulator(text: str) -> Emulator:
     version = re.search(r"^QEMU emulator version (\d.*)", text, re.MULTILINE)
     mask = re.search(r"^Cpus_allowed:\s*([0-9a-f][0-9a-f,]*)$", text, re.MULTILINE)
+    mapped, lines = re.findall(r"^maps (.*)", text, re.MULTILINE), text.splitlines()
+    files = sorted(path for path in mapped if not _NO_LASTING_MEMORY.fullmatch(path))
     return Emulator(
         parse_version(version and version[1]),
         "ZSTD_compressStream2" in text and _USUAL_PATH.search(text) is not None,
         int(mask[1].replace(",", ""), 16).bit_count() if mask else 0,
+        memory_files=tuple(files) if "end of maps" in lines else None,
+        has_flash="flash: 0" not in lines,
     )
 
 

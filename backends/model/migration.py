@@ -26,6 +26,11 @@ THROTTLE_TEXT = "auto-converge (which throttles the guest if necessary)"
 STRONGEST_THROTTLE_PERCENT = 99
 SAFE_STREAMS_SINCE = (9, 2, 1)
 """With an earlier QEMU, parallel streams can corrupt memory or crash the guest."""
+_SEVERAL_STREAMS_SINCE = (11, 0)
+"""With an earlier QEMU, a late abort or failure of several streams can leave the guest unable to
+migrate until it is restarted (QEMU's commit 37c74b1dbb)."""
+MOST_STREAMS = 4
+"""Too few to compress a link of 10 Gbit/s, on which published trials disagree about the gain."""
 WORTHWHILE_RATIO = 1.15
 """Compression that saves less than this has gained nothing."""
 TOLERANCE = 1.5
@@ -99,6 +104,8 @@ class Ends(Struct, frozen=True):
     """Whether QEMU and libvirt are known to have it at both ends."""
     idle_cores: int = 0
     """Those that QEMU may use, at the end that has fewer."""
+    may_keep_old_pages: bool = False
+    """Whether streams could leave other content where the guest has empty pages."""
 
     @property
     def is_throttle_safe(self) -> bool:
@@ -107,11 +114,15 @@ class Ends(Struct, frozen=True):
         return self.source_qemu is not None and self.source_qemu < (9, 2)
 
     @property
-    def are_streams_safe(self) -> bool:
-        """Whether parallel streams may be used. Once the target is lost, they end only if their
-        connections are closed."""
+    def safe_streams(self) -> int:
+        """How many parallel streams may be used, with or without compression."""
+        # The target counts too: a rescue may send the guest back with the same options.
         oldest = min(self.source_qemu or (), self.target_qemu or ())
-        return oldest >= SAFE_STREAMS_SINCE and bool(self.can_close)
+        if oldest < SAFE_STREAMS_SINCE or self.may_keep_old_pages:
+            return 0
+        if not self.can_close:
+            return 0  # Once the target is lost, they end only if their connections are closed.
+        return MOST_STREAMS if oldest >= _SEVERAL_STREAMS_SINCE else 1
 
 
 class WorstCase(Struct, frozen=True):
@@ -237,6 +248,11 @@ class Arrival(Struct, frozen=True):
 
     at: float
     result: MigrationResult | None = None
+
+
+def uses_streams(options: str) -> bool:
+    """Return whether these options of `virsh migrate` turn on parallel streams."""
+    return "--parallel" in options.split()
 
 
 def is_compressing(options: str) -> bool:

@@ -21,8 +21,6 @@ from backends.model.replace import replace
 _LIBVIRT_SINCE = (9, 4)
 _STREAM_BYTES_PER_S = 300 * MiB
 """The memory that one core compresses in a second."""
-_MOST_STREAMS = 4
-"""Too few for a link of 10 Gbit/s, on which published trials disagree about the gain."""
 _LEAST_SPEEDUP, _FULL_SPEEDUP = 2, 4
 """The streams have to be able to take this many times what the link carries, and need no more."""
 _SHORTEST_S = 3.0
@@ -62,8 +60,7 @@ def _is_recent(node: Node) -> bool:
 
 def count_usable_streams(ends: Ends) -> int:
     """Return how many compressed streams are safe, and would each have an idle core."""
-    is_safe = ends.are_streams_safe and ends.has_zstd
-    return min(_MOST_STREAMS, ends.idle_cores) if is_safe else 0
+    return min(ends.safe_streams, ends.idle_cores) if ends.has_zstd else 0
 
 
 def find_link_speed(nominal: float | None, measured: float | None) -> float | None:

@@ -42,6 +42,7 @@ from backends.analysis.moves.worst_case import (
 from backends.model.cluster import VM
 from backends.model.migration import (
     AUTO_CONVERGE,
+    MOST_STREAMS,
     QEMU_PAUSE_MS,
     WORTHWHILE_RATIO,
     Ends,
@@ -54,7 +55,7 @@ from backends.model.migration import (
 from backends.model.replace import replace
 from backends.model.text import bytes_text, rate_text, some_of, span_text
 
-PARALLEL = "--parallel --parallel-connections 4"
+PARALLEL = f"--parallel --parallel-connections {MOST_STREAMS}"
 
 _BESIDES_S = 3
 """What vmferry and Pacemaker need before and after copies that run together."""
@@ -227,7 +228,7 @@ def fit_options(vm: VM, estimate: Estimate) -> tuple[str, ...]:
     ends = estimate.ends
     is_safe = {
         AUTO_CONVERGE: ends.is_throttle_safe or _surely_needs_throttle(estimate),
-        PARALLEL: ends.are_streams_safe,
+        PARALLEL: ends.safe_streams == MOST_STREAMS,
     }
     options = tuple(option for option in list_useful_options(vm, estimate) if is_safe[option])
     return (*options, make_options(estimate.streams)) if estimate.streams else options

@@ -21,9 +21,14 @@ def find_qemu(state: State, guest: Guest) -> str:
 def print_qemu(state: State, host: Host, probe: Probe) -> str:
     """Answer the probe for a running QEMU."""
     domain = probe.name.partition(" ")[2]
-    guests = (guest for guest in state.on(host.name) if guest.domain == domain)
-    rest = "ZSTD_compressStream2\n/usr/bin/qemu-system-x86_64\nCpus_allowed:\tffff\n"
-    return "".join(f"QEMU emulator version {find_qemu(state, each)}\n{rest}" for each in guests)
+    guest = next((guest for guest in state.on(host.name) if guest.domain == domain), None)
+    if guest is None:
+        return ""
+    return (
+        f"QEMU emulator version {find_qemu(state, guest)}\nZSTD_compressStream2\n"
+        "/usr/bin/qemu-system-x86_64\nCpus_allowed:\tffff\nflash: 0\n"
+        f"maps {guest.memory_file}\nend of maps\n"
+    )
 
 
 def is_frozen(state: State, guest: Guest) -> bool:

@@ -298,6 +298,7 @@ class Guest(Struct):
     """The part of its memory that the guest has never used, or has given to its balloon."""
     qemu: str | None = None
     """The version that runs it, if that is not the installed one of its node."""
+    memory_file: str = "/memfd:memory-backend-memfd (deleted)"
     compression_ratio: float = 3.0
     crashes_at: float | None = None
     """When its QEMU crashes, after a migration with auto-converge has lost its target."""

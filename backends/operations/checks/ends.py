@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from weakref import WeakKeyDictionary
 
 from backends.analysis.moves.compression import may_compress, without_compression
+from backends.analysis.moves.estimate import fit_options
 from backends.backend import Backend
 from backends.model.cluster import VM, Cluster
 from backends.model.emulator import (
@@ -19,7 +20,7 @@ from backends.model.emulator import (
     running_probe,
 )
 from backends.model.findings import NO_ANSWER, Probe, ProbeResult
-from backends.model.migration import Ends, Estimate
+from backends.model.migration import Ends, Estimate, uses_streams
 from backends.model.replace import replace
 
 Trip = tuple[VM, str]
@@ -80,6 +81,7 @@ async def read_ends(backend: Backend, trips: Sequence[Trip]) -> dict[str, Ends]:
             qemu.has_zstd and has_zstd and may_compress(cluster, vm, target),
             # One of the emulator's CPUs is left to the guest's disks and network.
             min(count_idle_cores(vm.node), count_idle_cores(target), max(0, qemu.cpus - 1)),
+            may_keep_old_pages=not qemu.arrives_in_empty_memory,
         )
     return found
 
@@ -98,6 +100,28 @@ async def _ask_nodes(
     for node, facts in (await backend.examine(missing) if missing else {}).items():
         known |= {(node, name): (time.monotonic(), each) for name, each in facts.outputs.items()}
     return {key: answer for key, (_, answer) in known.items()}
+
+
+async def confirm_streams(backend: Backend, forecasts: Sequence[Estimate]) -> tuple[Estimate, ...]:
+    """Ask each QEMU again that is about to get streams, and return the forecasts without those that
+    are no longer safe. Since the plan, a guest may have been restarted, or given more memory."""
+    confirmed = {each.vm: each for each in forecasts}
+    asked, probes = {}, defaultdict[str, list[Probe]](list)
+    for each in forecasts:
+        vm = backend.cluster.vm(each.vm)
+        if vm is None or vm.settings.migrate_options is None:
+            continue  # It has its options already, and its rescue must not wait.
+        if uses_streams(" ".join(fit_options(vm, each))):
+            asked[vm.id] = running_probe(vm.domain or vm.id)
+            probes[each.source].append(asked[vm.id])
+    facts = await backend.examine(probes) if probes else {}
+    for name, probe in asked.items():
+        old = confirmed[name]
+        qemu = parse_emulator(facts[old.source].outputs.get(probe.name, NO_ANSWER).stdout)
+        if not qemu.arrives_in_empty_memory or qemu.version != old.ends.source_qemu:
+            ends = replace(old.ends, source_qemu=qemu.version, may_keep_old_pages=True)
+            confirmed[name] = replace(without_compression(old), ends=ends)
+    return tuple(confirmed.values())
 
 
 def redirect_forecast(cluster: Cluster, forecast: Estimate, target: str) -> Estimate:

@@ -53,7 +53,7 @@ def migrated(name="web", took_s=65, at=1000.0, rc=0, status=0, **properties):
     return replace(large_vm(), **usual | properties)
 
 
-NEW = Ends((9, 2, 1), (9, 2, 1), can_close=True)
+NEW = Ends((11, 0, 0), (11, 0, 0), can_close=True)
 IDLE = GuestSample(0, None, 2 * GiB)
 COUNTED = MigrationResult("web", "bravo", "alpha", 65, 64 * GiB)
 
@@ -80,8 +80,9 @@ def test_options_are_added_only_where_they_help_and_fit(own, link_gib, dirty_gib
     ("changes", "is_added"),
     [
         ({}, True),
-        ({"source_qemu": (9, 2, 0)}, False),
-        ({"target_qemu": (9, 2, 0)}, False),
+        ({"source_qemu": (10, 2, 4)}, False),
+        ({"target_qemu": (10, 2, 4)}, False),
+        ({"may_keep_old_pages": True}, False),
         ({"source_qemu": None}, False),
         ({"target_qemu": None}, False),
         ({"can_close": False}, False),

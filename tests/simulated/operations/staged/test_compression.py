@@ -21,6 +21,7 @@ from support.workflow_helpers import carry_out, cut_short, failure_of, is_copyin
 
 LINK, SIZE = 48 * MiB, 1024 * MiB
 ZSTD = "--parallel --parallel-connections {} --compressed --comp-methods zstd"
+RAM_FILE = "/var/lib/libvirt/qemu/ram/1-web1/pc.ram"
 
 
 @pytest.fixture
@@ -142,12 +143,13 @@ async def test_either_end_can_rule_it_out(backend, journal, vms, node, values):
     [
         {"qemu": "9.1.0"},
         {"memory_bytes": 128 * MiB},
+        {"memory_file": RAM_FILE},
         {"migration_parameters": {"migrate_options": "--p2p --tunnelled"}},
         {"migration_parameters": {"migrate_options": "--parallel"}},
         {"migration_parameters": {"migrate_options": "--compressed"}},
     ],
 )
-async def test_an_old_process_a_small_guest_and_the_sites_choice_rule_it_out(
+async def test_the_process_a_small_guest_and_the_sites_choice_rule_it_out(
     backend, journal, vms, values
 ):
     await change(backend, vms[:1], **values)
@@ -186,10 +188,22 @@ async def test_the_streams_follow_the_link_and_the_idle_cores(
     backend, journal, vms, mbit_per_s, idle_cores, streams
 ):
     link = {"card_mbit_per_s": mbit_per_s, "bandwidth_bytes_per_s": mbit_per_s * 120_000}
-    await change(backend, ["alpha", "bravo"], idle_cores=idle_cores, **link)
+    await change(backend, ["alpha", "bravo"], qemu="11.0.0", idle_cores=idle_cores, **link)
     await change(backend, vms[:1], memory_bytes=8 * SIZE)
     expected = ZSTD.format(streams) if streams else ""
     assert (await move(backend, journal, vms[0])).options == [expected]
+
+
+@pytest.mark.parametrize(
+    ("mbit_per_s", "options"), [(1000, ZSTD.format(1)), (2500, ""), (100_000, "")]
+)
+async def test_a_guest_that_still_runs_on_qemu_10_gets_one_stream_at_most(
+    backend, journal, vms, mbit_per_s, options
+):
+    await change(backend, ["alpha", "bravo"], qemu="11.0.0", card_mbit_per_s=mbit_per_s)
+    await change(backend, ["alpha", "bravo"], bandwidth_bytes_per_s=mbit_per_s * 120_000)
+    await change(backend, vms[:1], qemu="10.2.4", memory_bytes=16 * SIZE)
+    assert (await move(backend, journal, vms[0])).options == [options]
 
 
 async def test_compression_stops_once_it_has_gained_nothing(backend, journal, vms):
