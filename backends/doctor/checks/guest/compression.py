@@ -1,6 +1,7 @@
-"""Whether a VM's own options compress its migrations on a QEMU that then corrupts its memory.
+"""Whether a VM's own parallel streams or compression corrupt its memory.
 
-The migration succeeds, so no protection helps. Source: QEMU's commit cdc3970f85.
+The migration succeeds, so no protection helps. Sources: QEMU's commits 5ef7e26bdb for memory in a
+file, and cdc3970f85 for compression.
 """
 
 from __future__ import annotations
@@ -23,59 +24,72 @@ from backends.model.emulator import (
 )
 from backends.model.findings import Finding, MigrationPath, Probe, State, Topic
 from backends.model.impact import MIGRATION_UNKNOWN, Effect, Impact
-from backends.model.migration import is_compressing
+from backends.model.migration import is_compressing, uses_streams
 
 _CHECK = "compression"
-_OPTIONS = re.compile(r"\s*--(compressed|comp-[\w-]+[ =]\S+)")
+_COMPRESSION = re.compile(r"\s*--(compressed|comp-[\w-]+[ =]\S+)")
+_STREAMS = re.compile(r"\s*--(parallel-connections[ =]\S+|parallel|zerocopy)")
 _SPARED_MACHINE = re.compile(r"-[1-8]\.\d+$")
 """Up to 8.2, a machine type looks for empty pages in the old way."""
-_WHY = "pages that the guest clears during a migration keep their old content"
+_FAULTY_SINCE = (9, 0)
+_WHY = "pages that the guest has cleared arrive with old content"
+_HARMS = Impact(Effect.HARMS)
 
 
-def _list_compressing(context: CheckContext) -> Iterator[tuple[VM, Resource]]:
+def _list_streaming(context: CheckContext) -> Iterator[tuple[VM, Resource]]:
     for vm, resource in context.vms:
         is_live = vm.node is not None and resource.allow_migrate is not False
-        if is_live and is_compressing(resource.parameters.get("migrate_options", "")):
+        options = resource.parameters.get("migrate_options", "")
+        if is_live and (uses_streams(options) or is_compressing(options)):
             yield vm, resource
 
 
 def probes(context: CheckContext, node: str) -> Iterator[Probe]:
-    for vm, _ in _list_compressing(context):
+    for vm, _ in _list_streaming(context):
         yield VERSION
         if vm.node == node:
             yield running_probe(name_of_domain(context, vm))
 
 
 def judge(context: CheckContext) -> Iterator[Finding]:
-    for vm, resource in _list_compressing(context):
+    for vm, resource in _list_streaming(context):
         guest = domain(context, vm.id)
         if guest is None or not _SPARED_MACHINE.search(guest.machine.type):
-            yield from _judge_sources(context, vm, resource)
+            yield from _judge_options(context, vm, resource)
 
 
-def _judge_sources(context: CheckContext, vm: VM, resource: Resource) -> Iterator[Finding]:
+def _judge_options(context: CheckContext, vm: VM, resource: Resource) -> Iterator[Finding]:
     """Judge the QEMU that runs the guest, and those that it would get on the other nodes."""
     home, options = vm.node or "", resource.parameters["migrate_options"]
-    fixes = set_for_migrations(resource, "migrate_options", _OPTIONS.sub("", options).strip())
+    uncompressed = _COMPRESSION.sub("", options)
+    plain = _STREAMS.sub("", uncompressed)
 
-    def report(source: str, state: State, seen: str, impact: Impact) -> Finding:
-        seen, paths = f"its migrate_options compress memory, and {seen}", (MigrationPath(source),)
+    def report(source: str | None, state: State, seen: str, better: str) -> Finding:
+        fixes = set_for_migrations(resource, "migrate_options", better.strip())
+        impact = MIGRATION_UNKNOWN if state is State.UNKNOWN else _HARMS
+        seen, paths = f"its migrate_options {seen}", (MigrationPath(source),)
         return Finding(
             Topic.MEMORY, _CHECK, state, seen, _WHY, None, vm.id, fixes, impact=impact, paths=paths
         )
 
     answer = context.output(home, running_probe(name_of_domain(context, vm)).name)
-    running, installed = parse_emulator(answer.stdout).version, _find_installed(context, home)
-    if (version := running or installed) and loses_cleared_pages(version):
-        seen = f"QEMU {_name(version)} then corrupts it"
-        yield report(home, State.WRONG, seen, Impact(Effect.HARMS))
-    elif running is None and (installed is None or installed >= (9, 0)):
-        seen = "it is not known whether it runs on a QEMU that then corrupts it (9.0 to 9.2.0)"
-        yield report(home, State.UNKNOWN, seen, MIGRATION_UNKNOWN)
-    for node in context.targets(vm.id):
+    qemu = parse_emulator(answer.stdout)
+    version = qemu.version or _find_installed(context, home)
+    may_be_faulty = version is None or version >= _FAULTY_SINCE
+    if may_be_faulty and qemu.memory_files:
+        seen = f"use parallel streams, which can corrupt memory in a file ({qemu.memory_files[0]})"
+        yield report(None, State.WRONG, seen, plain)
+        return
+    if is_compressing(options) and version and loses_cleared_pages(version):
+        seen = f"compress memory, and QEMU {_name(version)} then corrupts it"
+        yield report(home, State.WRONG, seen, uncompressed)
+    elif may_be_faulty and (qemu.version is None or qemu.memory_files is None):
+        seen = "use parallel streams, and its QEMU process could not be checked for their faults"
+        yield report(home, State.UNKNOWN, seen, plain)
+    for node in context.targets(vm.id) if is_compressing(options) else ():
         if (version := _find_installed(context, node)) and loses_cleared_pages(version):
-            seen = f"QEMU {_name(version)} on {node} would corrupt it when the VM leaves that node"
-            yield report(node, State.WARNING, seen, Impact(Effect.HARMS))
+            harm = f"QEMU {_name(version)} on {node} would corrupt it when the VM leaves that node"
+            yield report(node, State.WARNING, f"compress memory, and {harm}", uncompressed)
 
 
 def _find_installed(context: CheckContext, node: str) -> Version | None:
