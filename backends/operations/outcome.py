@@ -54,6 +54,8 @@ class AbortCause(Enum):
     """No memory has been sent until shortly before its timeout."""
     SHARED_LINK = auto()
     """It has stalled beside other copies, or they have made it late. It may finish alone."""
+    COMPRESSED = auto()
+    """It may finish without the compression that vmferry has added."""
     UNTHROTTLED = auto()
     """Its guest is too busy. It may finish with auto-converge."""
     HOPELESS = auto()

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from backends.analysis.moves.basis import SHOWS_RATE_BYTES, Basis, Copy, MiB
 from backends.analysis.moves.link import Link
 from backends.analysis.moves.worst_case import ONE_STREAM
-from backends.model.cluster import VM, Cluster, Node
+from backends.model.cluster import VM, Cluster, Migration, Node
 from backends.model.emulator import loses_cleared_pages, parse_version
 from backends.model.migration import SAFE_STREAMS_SINCE, WORTHWHILE_RATIO, Ends, Estimate
 from backends.model.replace import replace
@@ -89,6 +89,21 @@ def has_gained_nothing(
         return False
     is_slow = basis.line_bytes_per_s is not None and basis.bytes_per_s < (link_bytes_per_s or 0)
     return is_slow or basis.compression_ratio < WORTHWHILE_RATIO
+
+
+def may_finish_uncompressed(forecast: Estimate, copy: Migration, pause_ms: int) -> bool:
+    """Return whether vmferry's compression may be why this copy does not finish.
+
+    QEMU switches over once the whole pages that are left fit into the pause at the compressed rate.
+    Pages that compress very well keep that rate far below the link's.
+    """
+    if not forecast.streams or forecast.plain is None:
+        return False
+    link = find_link_speed(forecast.link_bytes_per_s, forecast.plain.line_bytes_per_s)
+    fastest = min(filter(None, (link, forecast.speed_limit_bytes_per_s)), default=math.inf)
+    if any(count.left_bytes <= fastest * pause_ms / 1000 for count in copy.counts):
+        return True
+    return (copy.steady_rate_bytes_per_s or 0) < fastest  # The cores are slower than the link.
 
 
 def make_options(streams: int) -> str:

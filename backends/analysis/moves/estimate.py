@@ -252,9 +252,8 @@ def _can_throttle(vm: VM) -> bool:
 def after_stall(estimate: Estimate) -> Estimate:
     """Return the forecast for a migration that has proved not to finish unless it is throttled."""
     worst = estimate.worst and with_stall(estimate.worst)
-    return replace(
-        estimate, is_busy=True, finishes=False, has_stalled=True, expected_s=None, worst=worst
-    )
+    stalled = replace(estimate, is_busy=True, finishes=False, has_stalled=True, expected_s=None)
+    return replace(stalled, worst=worst, plain=estimate.plain and after_stall(estimate.plain))
 
 
 def list_useful_options(vm: VM, estimate: Estimate) -> tuple[str, ...]:

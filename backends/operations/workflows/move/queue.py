@@ -9,7 +9,11 @@ from functools import partial
 from itertools import takewhile
 
 from backends.aio.race import cancel
-from backends.analysis.moves.compression import estimate_saving_s, revise_compression
+from backends.analysis.moves.compression import (
+    estimate_saving_s,
+    revise_compression,
+    without_compression,
+)
 from backends.analysis.moves.link import LinkMeter, has_starved_copy
 from backends.analysis.moves.memory import MEASURED_WITHIN_S
 from backends.analysis.moves.pace import Pace, choose_pace, find_limit
@@ -54,6 +58,12 @@ from backends.operations.workflows.move.waves import Advice, Wave, has_room, pla
 from backends.operations.workflows.move.withdrawal import estimate_withdrawal_s
 
 QUIET = "waiting for other migrations to finish"
+_REPEATS = {
+    AbortCause.SHARED_LINK: "",  # The supervisor has announced that.
+    AbortCause.COMPRESSED: "does not finish with compression, and will migrate again without it",
+    AbortCause.UNTHROTTLED: f"is too busy, and will migrate again with {THROTTLE_TEXT}",
+}
+"""The causes of an abort after which a move is repeated, with what is said of the VM."""
 
 
 class PartlyRefused(WorkflowFailed):
@@ -489,22 +499,13 @@ class MoveQueue(QueueControl):
             self.halt(self._state.stopped)
 
     def on_abort(self, vm: str, error: MigrationAborted, cause: AbortCause) -> bool:
-        """Queue a move again that had to give up the link, or whose guest has to be throttled. Go
-        on without one that cannot finish even then. Return whether it is to be repeated."""
-        is_wanted = self._state.stopped is None and vm not in self._aborting
-        throttles = cause is AbortCause.UNTHROTTLED and vm not in self._throttled
-        if is_wanted and (throttles or (cause is AbortCause.SHARED_LINK and self.may_retry(vm))):
+        """Queue a move again that may finish alone, uncompressed or throttled. Go on without one
+        that cannot finish even then. Return whether it is to be repeated."""
+        if self._repeat(vm, cause):
             self._starved.add(vm)
-            if throttles:
-                self._throttled.add(vm)
-                text = f"{vm} is too busy, and will migrate again with {THROTTLE_TEXT}"
-                self._report(note(vm, text))
-            item = self._as_sent.item(vm)
-            self._update_item(replace(item, state=ItemState.QUEUED, text=""))
             self._set_pace([each.vm for each in self._state.ready])
             return True
-        may_go_on = cause in (AbortCause.SHARED_LINK, AbortCause.UNTHROTTLED, AbortCause.HOPELESS)
-        self._fail_move(vm, error, may_go_on=may_go_on)
+        self._fail_move(vm, error, may_go_on=cause in (*_REPEATS, AbortCause.HOPELESS))
         if self._state.ready and self._state.stopped is None:
             self._report(note(vm, f"{error.what}; moving the other VMs"))
         return False
@@ -512,10 +513,23 @@ class MoveQueue(QueueControl):
     def on_refused_compression(self, vm: str) -> bool:
         """Compress no further migration, and queue this move again. Return whether it is."""
         self._meter.link = replace(self._meter.link, has_refused_compression=True)
-        if self._state.stopped is not None or vm in self._aborting | self._uncompressed:
+        why = "could not start its migration; trying without compression"
+        return self._repeat(vm, AbortCause.COMPRESSED, why)
+
+    def _repeat(self, vm: str, cause: AbortCause, why: str | None = None) -> bool:
+        """Queue a move again, once for each cause that has a remedy. Return whether it is."""
+        if cause not in _REPEATS or self._state.stopped is not None or vm in self._aborting:
             return False
-        self._uncompressed.add(vm)
-        self._report(note(vm, f"{vm} could not start its migration; trying without compression"))
+        tried = {
+            AbortCause.SHARED_LINK: self._starved,
+            AbortCause.COMPRESSED: self._uncompressed,
+            AbortCause.UNTHROTTLED: self._throttled,
+        }[cause]
+        if vm in tried:
+            return False
+        tried.add(vm)
+        if why := why or _REPEATS[cause]:
+            self._report(note(vm, f"{vm} {why}"))
         self._update_item(replace(self._as_sent.item(vm), state=ItemState.QUEUED, text=""))
         return True
 
@@ -554,7 +568,12 @@ class MoveQueue(QueueControl):
     def _revise_compression(self, run: Run, vms: Sequence[str]) -> None:
         """Turn compression on or off for the next moves, by what the earlier ones have shown."""
         link, before = self._meter.link, self._list_forecasts(vms)
-        revise = partial(revise_compression, link=link)
+
+        def revise(forecast: Estimate) -> Estimate:
+            if forecast.vm in self._uncompressed:
+                return without_compression(forecast)
+            return revise_compression(forecast, link)
+
         run.supervisor.revise_forecasts(revise, run.forecasts)
         self._forecasts |= {each.vm: revise(each) for each in before}
         if new := [each.vm for each in before if self._forecasts[each.vm].streams > each.streams]:
