@@ -6,10 +6,13 @@ with the name of a function and its arguments, and answers with one line.
 
 import ctypes
 import json
+import re
+import subprocess
 import sys
 from pathlib import Path
 from xml.etree import ElementTree
 
+QEMU = "/usr/bin/qemu-system-x86_64"
 HOST, GUEST, AUTO = range(3)
 libvirt = ctypes.CDLL("libvirt.so.0")
 libvirt.virCPUDataParse.restype = ctypes.c_void_p
@@ -76,6 +79,25 @@ def list_names():
             for each in (element, *element.iterfind("alias[@source='qemu']")):
                 names[each.get("name")] = element.get("name")
     return names
+
+
+def list_register():
+    """Return arch-capabilities, and libvirt's names for the bits of that register."""
+    features = ElementTree.parse("/usr/share/libvirt/cpu_map/x86_features.xml")
+    bits = features.iterfind("feature/msr[@index='0x0000010a']/..")
+    return ["arch-capabilities", *(each.get("name") for each in bits)]
+
+
+def list_qemu_features():
+    """Return the CPU features that the release's QEMU knows."""
+    listed = subprocess.check_output([QEMU, "-cpu", "help"], text=True)
+    return listed.partition("Recognized CPUID flags:")[2].split()
+
+
+def read_qemu_strings():
+    """Return the strings of the release's QEMU that speak of itself or of arch-capabilities."""
+    found = re.findall(rb"QEMU emulator version |[\w-]*arch-cap[\w-]*", Path(QEMU).read_bytes())
+    return b"\0".join(found).decode()
 
 
 if __name__ == "__main__":

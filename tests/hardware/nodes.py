@@ -12,7 +12,8 @@ from pathlib import Path
 from lxml import etree
 
 from backends.model.findings import ProbeResult
-from support.doctor.cpu_nodes import Host, cpu_of
+from backends.model.replace import replace
+from support.doctor.cpu_nodes import KEEPING_QEMU, QEMU, Host, cpu_of
 
 
 class Libvirt:
@@ -52,6 +53,15 @@ class Libvirt:
         """The models and features that it knows."""
         return self.get("list_names")
 
+    @cached_property
+    def qemu_features(self):
+        """The features that the release's QEMU knows, by libvirt's names."""
+        return {self.names.get(name) for name in self.get("list_qemu_features")}
+
+    @cached_property
+    def qemu_strings(self):
+        return self.get("read_qemu_strings")
+
     def close(self):
         self.process.communicate()
 
@@ -90,6 +100,17 @@ class Recording:
         )
         return cpuid & enabled, cpuid | enabled
 
+    def boot_with_qemu(self, libvirt, register):
+        """Return a node that also has the QEMU of that release. It offers only the features that it
+        knows, and may hide those of `register` on AMD."""
+        known = libvirt.qemu_features
+        is_amd = "<vendor>AMD<" in libvirt.get("decode", self.cpuid)
+        if is_amd and "x-arch-cap-always-on" in libvirt.qemu_strings:
+            known = known - register
+        offered = tuple(name for name in self.properties if libvirt.names.get(name) in known)
+        host = replace(self, properties=offered).boot(libvirt)
+        return replace(host, binary=libvirt.qemu_strings)
+
     def boot(self, libvirt):
         """Return a node with this hardware and that libvirt."""
         offer = None
@@ -101,6 +122,51 @@ class Recording:
             known = [libvirt.names[name] for name in self.properties if name in libvirt.names]
             offer = libvirt.get("decode", data, known)
         return Host(libvirt.get("decode", self.cpuid), offer, libvirt.compare)
+
+
+@dataclass(frozen=True)
+class Hypervisor:
+    """An x86 host of `domaincapsdata`, with one release of QEMU."""
+
+    version: tuple[int, ...]
+    brand: str
+    """That of its processor. libvirt's maintainers have recorded on several machines."""
+    path: Path
+
+    @classmethod
+    def read_all(cls, folder):
+        for path in folder.glob("domaincapsdata/qemu_*-q35.x86_64*.xml"):
+            if not (name := re.fullmatch(r"qemu_([\d.]+)-q35\.x86_64(\+\w+)?", path.stem)):
+                continue
+            if etree.parse(path).find("cpu/mode[@name='host-model']/model") is None:
+                continue
+            (answers,) = folder.glob(
+                f"qemucapabilitiesdata/caps_{name[1]}?x86_64{name[2] or ''}.xml"
+            )
+            brand = etree.parse(answers).xpath("hostCPU[@type='kvm']/*[@name='model-id']/@value")
+            if brand:
+                yield cls(tuple(map(int, name[1].split("."))), brand[0].strip(), path)
+
+    def __str__(self):
+        return f"{self.brand} {'.'.join(map(str, self.version[:2]))}"
+
+    def boot(self, libvirt):
+        """Return a node with a maintained QEMU of that release."""
+        model = read_host_model(self.path)
+        names = (
+            f"<model>{model.findtext('model')}</model><vendor>{model.findtext('vendor')}</vendor>"
+        )
+        offer = etree.tostring(model, encoding="unicode", with_tail=False)
+        binary = KEEPING_QEMU if self.version >= (10, 1) else QEMU
+        return Host(f"<cpu><arch>x86_64</arch>{names}</cpu>", offer, libvirt.compare, binary=binary)
+
+
+def read_host_model(path):
+    """Return the host-model of domain capabilities, as a `<cpu>`."""
+    model = etree.parse(path).find("cpu/mode[@name='host-model']")
+    model.tag = "cpu"
+    model.attrib.clear()
+    return model
 
 
 def start_guest(libvirt, host, mode):

@@ -7,15 +7,18 @@ is no part of the other tests.
 from __future__ import annotations
 
 import os
-from itertools import permutations, product
+import re
+from itertools import combinations, permutations, product
 from pathlib import Path
 
 import pytest
 from lxml import etree
 
+from backends.doctor.checks.guest import amd_features
 from backends.model.findings import ProbeResult, State
 from backends.model.impact import Effect
-from hardware.nodes import Libvirt, Recording, start_guest
+from backends.model.replace import replace
+from hardware.nodes import Hypervisor, Libvirt, Recording, read_host_model, start_guest
 from lab import releases
 from support.doctor.cpu_nodes import Host, examine
 
@@ -29,8 +32,13 @@ HYPERVISORS = [
     if etree.parse(path).findtext("domain") == "kvm"
     if etree.parse(path).find("cpu/mode[@name='host-model']/model") is not None
 ]
+UPDATES = [
+    (old, new)
+    for old, new in combinations(sorted(Hypervisor.read_all(FOLDER), key=lambda h: h.version), 2)
+    if old.brand == new.brand and old.version < new.version
+]
 TOPOLOGIES = sorted({path.parent for path in FOLDER.glob("virhostcpudata/*/node")})
-assert WITH_KVM and HYPERVISORS and TOPOLOGIES, f"{FOLDER} is not `tests` of libvirt's sources"
+assert WITH_KVM and UPDATES and TOPOLOGIES, f"{FOLDER} is not `tests` of libvirt's sources"
 
 PASSTHROUGH = "<cpu mode='host-passthrough' check='none' migratable='on'/>"
 OLDEST_FIRST = (releases.HOST, "trixie", "sid")
@@ -39,6 +47,9 @@ INSTRUCTIONS = {
     (7, "ebx"): {"bmi1": 3, "avx2": 5, "avx512f": 16, "adx": 19, "sha-ni": 29},
 }
 """Their bits in CPUID, so that libvirt's names do not decide what is expected."""
+LOST_WITH_THE_KERNEL = {"xsaves": ("Ryzen 9 3900X", (8, 1))}
+"""What a machine has really lost between two recordings, so that libvirt refuses the guest too.
+Linux turns XSAVES off on Zen 2 because of an erratum."""
 
 
 @pytest.fixture(scope="module")
@@ -117,10 +128,7 @@ def compare_elsewhere(arch):
 
 @pytest.mark.parametrize("path", HYPERVISORS, ids=lambda path: path.stem)
 def test_a_guest_migrates_between_identical_hypervisors(path, libvirts):
-    root, libvirt = etree.parse(path), libvirts[-1]
-    arch, model = root.findtext("arch"), root.find("cpu/mode[@name='host-model']")
-    model.tag = "cpu"
-    model.attrib.clear()
+    libvirt, arch, model = libvirts[-1], etree.parse(path).findtext("arch"), read_host_model(path)
     offer = etree.tostring(model, encoding="unicode", with_tail=False)
     name = "" if arch == "s390x" else f"<model>{model.findtext('model')}</model>"
     compare = libvirt.compare if arch == "x86_64" else compare_elsewhere(arch)
@@ -130,6 +138,54 @@ def test_a_guest_migrates_between_identical_hypervisors(path, libvirts):
         guests += [start_guest(libvirt, host, mode) for mode in ("host-model", "custom")]
     for guest in guests:
         assert not examine(guest, host, host), guest
+
+
+def test_the_doctor_knows_each_bit_of_arch_capabilities(libvirts):
+    assert set(libvirts[-1].get("list_register")) == amd_features.HIDDEN
+
+
+def assert_refused_only_for(lacking, findings, case):
+    if not lacking:
+        assert not findings, case
+        return
+    (finding,) = findings
+    named = set(re.split(", | and ", finding.seen.partition("that node lacks ")[2]))
+    assert finding.effect is Effect.SENDING_FAILS, case
+    assert {name for name in named if not name.endswith(" more")} <= lacking, case
+
+
+@pytest.mark.parametrize(("old", "new"), UPDATES, ids=str)
+def test_a_guest_migrates_to_a_later_recording_of_its_machine_and_back(old, new, libvirts):
+    libvirt = libvirts[-1]
+    before = old.boot(libvirt)
+    after = replace(new.boot(libvirt), processor=before.processor)
+    assert not examine(PASSTHROUGH, before, after)
+    for mode in ("host-model", "custom"):
+        guest = start_guest(libvirt, before, mode)
+        lost = {
+            name
+            for name, (brand, since) in LOST_WITH_THE_KERNEL.items()
+            if brand in new.brand and old.version < since <= new.version
+        } & libvirt.list_features(guest)
+        assert_refused_only_for(lost, examine(guest, before, after), mode)
+        assert not examine(guest, after, before), mode
+        assert not examine(guest, after, after), mode
+    newer = start_guest(libvirt, after, "host-model")
+    gained = libvirt.list_features(newer) - libvirt.list_features(before.offer) - {"topoext"}
+    assert_refused_only_for(gained, examine(newer, after, before), "booted after the update")
+
+
+@pytest.mark.parametrize("recording", WITH_KVM, ids=lambda each: each.name)
+def test_a_guest_migrates_to_the_qemu_of_a_later_release_and_back(recording, libvirts):
+    """These include Intel's CPUs, of which libvirt no longer records one with several QEMUs."""
+    register = set(libvirts[-1].get("list_register"))
+    hosts = {libvirt: recording.boot_with_qemu(libvirt, register) for libvirt in libvirts}
+    for old, new in combinations(libvirts, 2):
+        for mode in ("host-passthrough", "host-model", "custom"):
+            guest = start_guest(old, hosts[old], mode)
+            case = mode, libvirts.index(old), libvirts.index(new)
+            for source, target in ((old, new), (new, new), (new, old)):
+                assert not examine(guest, hosts[source], hosts[target]), case
 
 
 @pytest.mark.parametrize("folder", TOPOLOGIES, ids=lambda path: path.name)

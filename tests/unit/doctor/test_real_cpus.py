@@ -8,7 +8,8 @@ from lxml import etree
 
 from backends.model.findings import ProbeResult, State
 from backends.model.impact import Effect
-from support.doctor.cpu_nodes import Host, cpu_of, examine
+from backends.model.replace import replace
+from support.doctor.cpu_nodes import KEEPING_QEMU, QEMU, Host, ask_doctor, cpu_of, examine
 
 MODELS = {"Old": {"aes", "avx"}, "New": {"aes", "avx", "avx2", "vmx-ept"}}
 PASSTHROUGH = "<cpu mode='host-passthrough'/>"
@@ -63,6 +64,96 @@ class TestModels:
             Host(host(number=n).processor, None, lambda *_: error) for n in (1, number)
         )
         assert [each.state for each in examine(self.GUEST, source, target)] == states
+
+
+class TestUpdateOnAmd:
+    """From 10.1 on, QEMU does not offer arch-capabilities and its bits on AMD."""
+
+    FEATURES = "arch-capabilities mds-no gds-no"
+    GUEST = cpu_of("New", require=FEATURES.split())
+
+    @staticmethod
+    def node(model="New", vendor="AMD", binary=KEEPING_QEMU, **features):
+        plain = host(model, **features)
+        processor = plain.processor.replace("</model>", f"</model><vendor>{vendor}</vendor>")
+        return replace(plain, processor=processor, binary=binary)
+
+    @pytest.fixture
+    def old(self):
+        return self.node(offers=self.FEATURES, binary=QEMU)
+
+    @pytest.mark.parametrize(
+        "machine", ["pc-i440fx-7.2", "pc-q35-10.0", "pc-q35-rhel10.0.0", "pc-q35-noble"]
+    )
+    def test_a_guest_goes_to_the_updated_node_and_on_and_back(self, old, machine):
+        new = self.node()
+        for source, target in ((old, new), (new, new), (new, old)):
+            assert not examine(self.GUEST, source, target, machine)
+
+    @pytest.mark.parametrize("bit", ["ssb-no", "taa-no", "rfds-no", "bhi-no", "its-no"])
+    def test_each_bit_of_the_register_is_hidden_with_it(self, bit):
+        features = f"arch-capabilities {bit}"
+        guest = cpu_of("New", require=features.split())
+        assert not examine(guest, self.node(offers=features), self.node())
+
+    def test_what_else_the_target_lacks_is_named_alone(self, old):
+        (finding,) = examine(self.GUEST, old, self.node("Old"))
+        assert finding.effect is Effect.SENDING_FAILS and finding.seen.endswith("lacks avx2")
+
+    @pytest.mark.parametrize("is_updated", [False, True])
+    def test_a_node_that_offers_the_register_has_only_the_bits_that_it_names(self, old, is_updated):
+        source = self.node() if is_updated else old
+        (finding,) = examine(self.GUEST, source, self.node(offers="arch-capabilities mds-no"))
+        assert finding.effect is Effect.SENDING_FAILS and finding.seen.endswith("lacks gds-no")
+
+    @pytest.mark.parametrize("is_updated", [False, True])
+    def test_a_qemu_without_the_fix_really_lacks_them(self, old, is_updated):
+        (finding,) = examine(self.GUEST, self.node() if is_updated else old, self.node(binary=QEMU))
+        assert finding.effect is Effect.SENDING_FAILS and "arch-capabilities" in finding.seen
+
+    @pytest.mark.parametrize("machine", ["pc-q35-10.1", "pc-i440fx-10.2", "pc-q35-11.0"])
+    def test_a_new_machine_type_does_not_get_them(self, old, machine):
+        (finding,) = examine(self.GUEST, old, self.node(), machine)
+        assert finding.effect is Effect.SENDING_FAILS
+
+    @pytest.mark.parametrize(
+        ("ours", "theirs"), [("Intel", "Intel"), ("Intel", "AMD"), ("AMD", "Intel")]
+    )
+    def test_on_intel_nothing_is_hidden(self, ours, theirs):
+        source = self.node(vendor=ours, offers=self.FEATURES)
+        (finding,) = examine(self.GUEST, source, self.node(vendor=theirs))
+        assert finding.effect is Effect.SENDING_FAILS
+
+    @pytest.mark.parametrize(
+        ("model", "effect"), [("New", Effect.UNKNOWN), ("Old", Effect.SENDING_FAILS)]
+    )
+    def test_an_emulator_that_is_a_script_tells_nothing(self, old, model, effect):
+        (finding,) = examine(self.GUEST, old, self.node(model, binary="#!/bin/sh"))
+        assert finding.impact.migration is effect
+
+    def test_a_config_file_that_requires_them_does_not_start_there(self, old):
+        report = ask_doctor(self.GUEST, old, self.node(), file=self.GUEST)
+        (finding,) = report.start_failures("web1", "alpha", "bravo")
+        assert finding.impact.migration is Effect.NONE
+        assert "arch-capabilities, mds-no and gds-no" in finding.seen
+        assert not report.start_failures("web1", "alpha", "alpha")
+
+    @pytest.mark.parametrize(
+        ("file", "has"),
+        [
+            ("<cpu mode='host-model'/>", ""),
+            (GUEST.replace("<cpu ", "<cpu check='none' "), ""),
+            (GUEST.replace("<cpu ", "<cpu check='full' "), ""),
+            (GUEST.replace("require", "optional"), ""),
+            (cpu_of("New"), ""),
+            (GUEST, "arch-capabilities"),
+        ],
+        ids=["host-model", "unchecked", "dumped", "optional", "as advised", "nested"],
+    )
+    def test_other_guests_can_fail_over_to_the_updated_node(self, old, file, has):
+        report = ask_doctor(self.GUEST, old, self.node(has=has), file=file)
+        assert not report.start_failures("web1", "alpha", "bravo")
+        assert not report.restart_doubts("web1", "alpha", "bravo")
 
 
 class TestPassthrough:

@@ -12,14 +12,12 @@ feature of the source gets a warning, and any other harms the guest.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from functools import lru_cache, partial
+from functools import partial
 from itertools import filterfalse
-
-from lxml import etree
 
 from backends.doctor import proof
 from backends.doctor.check import Check, Recheck
-from backends.doctor.checks.guest import cpu_comparison, host_cpus, machines
+from backends.doctor.checks.guest import amd_features, cpu_comparison, host_cpus, machines
 from backends.doctor.checks.resource.fixes import edit_definition
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import (
@@ -51,20 +49,6 @@ _NOT_IDENTICAL = (
     "a live migration is likely to work, but libvirt warns that the guest may hang or crash "
     "unless both hosts are identical"
 )
-_NESTED = "vmx-"
-"""libvirt 9.10 has added these features to its models. A migration neither sends nor compares those
-of the model, so that an older libvirt can receive the guest."""
-
-
-@lru_cache(maxsize=256)
-def _comparison(machine: Machine) -> Probe | None:
-    """Return the probe that compares the CPU; `None` if there is no model to compare."""
-    if machine.cpu is None or machine.passthrough:
-        return None
-    cpu = parse_document(machine.cpu)
-    for unsent in select(cpu, f"feature[@policy='disable'][starts-with(@name, '{_NESTED}')]"):
-        cpu.remove(unsent)
-    return cpu_comparison.compare_with_hypervisor(etree.tostring(cpu, encoding="unicode"), machine)
 
 
 def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
@@ -73,7 +57,7 @@ def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
     for machine, homes in _homes(context).items():
         if machine.passthrough:
             yield domain_capabilities_probe(machine)
-        elif homes - {node} and (probe := _comparison(machine)):
+        elif homes - {node} and (probe := cpu_comparison.compare_guest(machine)):
             yield probe
 
 
@@ -89,7 +73,10 @@ def last_probes(context: CheckContext, node: str) -> Iterator[Probe]:
     kinds = _homes(context)
     yield from host_cpus.list_comparisons(context, (m for m in kinds if m.passthrough), node)
     for machine, homes in kinds.items():
-        if node in homes and (probe := _comparison(machine)):
+        lacking = (cpu_comparison.list_lacking(context, machine, each) for each in context.nodes)
+        if any(map(amd_features.HIDDEN.intersection, lacking)):
+            yield amd_features.probe(machine)
+        if node in homes and (probe := cpu_comparison.compare_guest(machine)):
             outputs = (context.output(other, probe.name) for other in context.nodes)
             if any(map(cpu_comparison.parse_refusal, outputs)):
                 yield probe
@@ -152,7 +139,7 @@ def _judge_target(
         return finding  # libvirt does not compare the CPU for a machine type that is missing there.
     if machine.passthrough:
         return _judge_passthrough(context, vm, machine, home, target)
-    if (probe := _comparison(machine)) is None:
+    if (probe := cpu_comparison.compare_guest(machine)) is None:
         return None
     output = context.output(target, probe.name)
     if output.ok:
@@ -165,9 +152,13 @@ def _judge_target(
         what = "whether its CPU can run"
         seen = unanswered(Topic.CPU, "cpu", target, what, output, RUN_UNKNOWN).seen
         return _report_unknown(seen, vm, target)
-    faults = proof.find_lacks(home, target, partial(_list_faults, context, machine, probe))
+    faults = proof.find_lacks(home, target, partial(_list_faults, context, machine, probe, home))
     if not faults:
         return None
+    is_in_doubt = amd_features.are_hidden(context, machine, home, target) is None
+    if is_in_doubt and amd_features.HIDDEN.issuperset(faults):
+        seen = f"it is not known whether {machine.emulator} there gives it {amd_features.REGISTER}"
+        return _report_unknown(seen, vm, target)
     has_list = bool(cpu_comparison.parse_lacking_features(output))
     reason = f"that node lacks {some_of(faults)}" if has_list else cite(faults[0])
     return Finding(
@@ -184,13 +175,18 @@ def _judge_target(
     )
 
 
-def _list_faults(context: CheckContext, machine: Machine, probe: Probe, node: str) -> list[str]:
+def _list_faults(
+    context: CheckContext, machine: Machine, probe: Probe, home: str, node: str
+) -> list[str]:
     """Return the guest's features that a node lacks, or else libvirt's reason to refuse the CPU."""
     output = context.output(node, probe.name)
     if lacking := cpu_comparison.parse_lacking_features(output):
+        if amd_features.are_hidden(context, machine, home, node):
+            lacking = [name for name in lacking if name not in amd_features.HIDDEN]
         named = {each.get("name") for each in select(parse_document(machine.cpu or ""), "feature")}
         sent = named.difference(machine.disabled_features)
-        return [name for name in lacking if name in sent or not name.startswith(_NESTED)]
+        nested = cpu_comparison.NESTED
+        return [name for name in lacking if name in sent or not name.startswith(nested)]
     refusal = cpu_comparison.parse_refusal(output)
     return [refusal] if refusal else []
 

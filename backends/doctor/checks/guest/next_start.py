@@ -14,7 +14,7 @@ from functools import partial
 from msgspec import Struct
 
 from backends.doctor.check import Check
-from backends.doctor.checks.guest import stored
+from backends.doctor.checks.guest import amd_features, stored
 from backends.doctor.context import CheckContext
 from backends.doctor.inventory import starts_resources
 from backends.doctor.probes import domain
@@ -127,6 +127,8 @@ def judge(context: CheckContext) -> Iterator[Finding]:
         for node in context.hosts(vm.id):
             if rejection := stored.why_rejected(context, vm, node):
                 faults[rejection].append(node)
+            elif refusal := amd_features.why_start_fails(context, vm, node):
+                faults[refusal].append(node)
         for seen, nodes in faults.items():
             yield _report(vm, f"on {all_of(nodes)}, {seen}", nodes)
         for lack in list_lacks(context, vm, vm.node, only_new=True):
