@@ -216,6 +216,11 @@ def _find_move(cluster: Cluster, preference: Constraint) -> Record | None:
     return next((each for each in moves if each.prefers == preference.node), None)
 
 
+def has_recorded_constraint(cluster: Cluster, vm: VM) -> bool:
+    """Return whether the VM's `cli-prefer` constraint is a temporary one, which a record names."""
+    return any(_find_move(cluster, each) for each in vm.constraints)
+
+
 def is_move_constraint(
     constraint: Constraint, having: Iterable[Record], lacking: Iterable[Record]
 ) -> bool:
@@ -318,13 +323,22 @@ def clearing_own(
     journal, since not every login may write a record."""
     edits = []
     for each in vm.constraints:
-        is_of_move = (each.kind, each.node, each.expires) == (ConstraintKind.PREFER, target, None)
         is_restored = each == preference and _find_move(cluster, each) is None
-        if each in removed or each in vm.move_bans or (is_of_move and not is_restored):
+        if each in removed or each in vm.move_bans or (each.is_move_to(target) and not is_restored):
             edits.append(_clear(cluster, vm, each, removed, preference))
     if of_group := find_group_move(cluster, vm, target):
         edits.append(_clear(cluster, as_group(vm), of_group, removed))
     return [*map(edit_marks.permanent, edits)]
+
+
+def clearing_recorded(cluster: Cluster, records: Iterable[Record]) -> tuple[Command, ...]:
+    """Return the edits that remove the constraints which these records name, and restore the
+    preferences that those have displaced."""
+    edits = []
+    for record in records:
+        if record.prefers and (owner := find_owner(cluster, record.resource)):
+            edits += clearing_own(cluster, owner, record.prefers)
+    return tuple(dict.fromkeys(edits))
 
 
 def restoring_bans(cluster: Cluster, vm: VM, removed: Iterable[Constraint]) -> list[Command]:

@@ -260,6 +260,10 @@ class Constraint:
         is_for = self.id.startswith("cli-prefer-") if self.score is None else self.score >= 0
         return ConstraintKind.PREFER if is_for else ConstraintKind.BAN
 
+    def is_move_to(self, node: str | None) -> bool:
+        """Whether it is what a move to this node sets, or a pin there."""
+        return (self.kind, self.node, self.expires) == (ConstraintKind.PREFER, node, None)
+
 
 class Operation(msgspec.Struct, frozen=True):
     """One entry of a resource's operation history (`lrm_rsc_op` in the CIB)."""

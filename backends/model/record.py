@@ -118,6 +118,11 @@ class Record(Struct, frozen=True):
         return self.life is Life.ABANDONED and self.unreadable is None
 
     @property
+    def is_left_constraint(self) -> bool:
+        """Whether its operation has ended, and has left only a constraint on the resource."""
+        return self.is_abandoned and not self.settings
+
+    @property
     def until(self) -> str | None:
         """When Pacemaker ends those of its settings and bans that have a date."""
         ends = (self.bans_until, *(each.until for each in self.settings))

@@ -2,7 +2,6 @@
 
 from simulation.excuses import Limit
 
-UNNAMED_CONSTRAINT = "`check` does not tell of what is left: cli-prefer-web1"
 DB_KEPT_DOWN = "a hold kept db down for over 20 s, though it could start"
 KNOWN_COMPLAINTS = {
     # alpha dies just before the stop of web1 is written, and Pacemaker sees both at once.
@@ -66,8 +65,6 @@ KNOWN_COMPLAINTS = {
     "7615 refresh guest-off@7 replica-stale@9": {
         Limit.UNKNOWN_DISKS: ["what is left keeps web1 down"]
     },
-    # The recovery keeps web1 on alpha, and says so. That constraint outlasts the next attempt.
-    **{f"{n} evacuate-busy replica-lures@7": {Limit.PIN: [UNNAMED_CONSTRAINT]} for n in (0, 1)},
     # A colleague puts bravo into standby in the same instant as the rolling reboot does.
     **{
         f"{seed} rolling-reboot-one-way hand-standby@{moment}": {
@@ -97,15 +94,10 @@ KNOWN_COMPLAINTS = {
     "9729 within-maintenance source-leaves@9 target-dies@20": {
         Limit.UNPREPARED_BOOT: ["delta was fenced"]
     },
-    # web1 is blocked when its move ends. The fencing of its node then restarts it on the target.
-    "187 migrate source-stops-services@4 source-silent@5": {Limit.PIN: [UNNAMED_CONSTRAINT]},
-    # The recovery has set a constraint that keeps web1 from migrating to its home again.
-    "0 unstandby copy-stalls@9 killed-for-good@17": {Limit.PIN: [UNNAMED_CONSTRAINT]},
     # The shutdown of alpha migrates web2 as soon as the stalled migration of web1 is aborted.
     # libvirt dies at that instant, so both the migration and the stop of web2 fail.
     "187 migrate source-stops-services@4 copy-stalls@5 source-silent@9": {
         Limit.NODE_SHUTDOWN: ["web2 was to be stopped", "web2 was stopped"],
-        Limit.PIN: [UNNAMED_CONSTRAINT],
     },
     # db is held as a dependent of web1, so no monitor finds it dead until the stalled copy ends.
     "7641 undo hand-adds-order@1 other-guest-off@5 copy-stalls@7": {

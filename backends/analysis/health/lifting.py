@@ -8,6 +8,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Sequence
 
+from backends.analysis.constraints import has_recorded_constraint
 from backends.analysis.health.leftovers import advise_on_record
 from backends.analysis.health.problems import Suggestion
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
@@ -57,8 +58,7 @@ def advise_on_move_constraint(cluster: Cluster, name: str) -> str:
     vm = cluster.vm(name)
     own = vm.constraints if vm is not None else ()
     preference = next((each for each in own if each.kind is ConstraintKind.PREFER), None)
-    # Only such a record outlasts its operation. With it, `clear` reverts nothing but that.
-    lasting = [each for each in cluster.records if each.displaced or each.evacuates]
-    if preference and len(own) > 1 and all(each.resource != name for each in lasting):
+    # With a record, `clear` removes nothing but what that names.
+    if vm and preference and len(own) > 1 and not has_recorded_constraint(cluster, vm):
         return advise_on_constraint(cluster, preference)
     return shlex.join(("vmferry", "clear", name))

@@ -10,6 +10,7 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from itertools import groupby, starmap
 
+from backends.analysis.constraints import clearing_recorded
 from backends.model.cluster import Cluster
 from backends.model.commands import history_commands
 from backends.model.effects import probed_by
@@ -100,8 +101,11 @@ class _DryRun:
             self._add_plain_command(step[0])
 
     def revert_remaining_records(self) -> None:
-        """Add the last write, which reverts every temporary setting that is left."""
-        self._write((), reverted=self._list_own_records())
+        """Add the last write, which reverts every temporary setting that is left, and the
+        constraints of abandoned operations."""
+        records = self._list_own_records()
+        abandoned = (each for each in records if each.run != _RUN)
+        self._write(clearing_recorded(self._cluster, abandoned), reverted=records)
 
     def _add_move(self, step: Sequence[Command], moving: Sequence[str]) -> None:
         """Add the CIB patch with a move's location constraints and temporary migration settings,

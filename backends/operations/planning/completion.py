@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Iterable
 
-from backends.analysis.constraints import list_constraint_ids
+from backends.analysis.constraints import clearing_recorded, list_constraint_ids
 from backends.analysis.moves.pending import expect_memory
 from backends.analysis.preconditions import unprotected
 from backends.audit.impact import audit_moves
@@ -38,6 +38,7 @@ from backends.operations.planning.proposal import (
 from backends.operations.planning.restarts import add_restarts
 from backends.operations.states import require_vm
 from backends.pacemaker.cib.agent_attributes import read_delay_s
+from backends.pacemaker.cib.move_bans import list_unbanned
 from backends.pacemaker.cib.shared import read_shared
 
 
@@ -242,17 +243,22 @@ def expect_protection(context: Context, vms: Iterable[str], *, permanent: bool) 
 def _adopt_abandoned_records[P](draft: Proposal[P]) -> Proposal[P]:
     """Plan to revert the temporary CIB settings that dead operations left for the draft's VMs."""
     names = {draft.name, *(action.resource for action in draft.work.actions)}
-    records = draft.context.backend.cluster.records
-    found = (each for each in records if each.is_abandoned and each.cause in names)
+    cluster = draft.context.backend.cluster
+    found = (each for each in cluster.records if each.is_abandoned and each.cause in names)
     adopted = tuple(dict.fromkeys((*draft.work.adopted, *found)))
-    remarks = (
+    remarks = [
         Remark(
             f"reverts the settings that {each.by} left on {each.resource} at {each.since}: "
             f"{describe_settings(replace(each, prefers=None, displaced=None))}"
         )
         for each in adopted
         if each.settings
-    )
+    ]
+    edited = {name for command in draft.work.commands for name in list_unbanned(command)}
+    for each in adopted:
+        if each.resource not in edited and clearing_recorded(cluster, [each]):
+            text = f"removes the leftover cli-prefer-{each.resource}, unless a VM would then move"
+            remarks.append(Remark(text))
     return replace(
         draft,
         work=replace(draft.work, adopted=adopted),

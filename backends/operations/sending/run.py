@@ -22,6 +22,7 @@ from backends.analysis.surprises import GuestLedger
 from backends.backend import Backend
 from backends.journal.store import Intent, Journal
 from backends.model.cluster import Cluster
+from backends.model.commands import edit_marks
 from backends.model.consent import DEFAULT_TERMS, MigrationTerms
 from backends.model.effects import begins_maintenance, meta_changed_by, moved_by
 from backends.model.errors import CommandFailed, Refused
@@ -33,6 +34,7 @@ from backends.model.replace import replace
 from backends.model.text import with_reason
 from backends.operations.checks.hold_release import list_held
 from backends.operations.checks.migration_risks import require_known_risks
+from backends.operations.checks.removals import list_harmless_removals
 from backends.operations.checks.restarts import drop_unfinished
 from backends.operations.checks.safeguards import (
     Safeguards,
@@ -203,25 +205,31 @@ class Run(ConsentChecker, frozen=True, kw_only=True):
         return False
 
     async def change(
-        self,
-        commands: Commands,
-        stage: Stage,
-        *,
-        check: Check | None = None,
-        taken_back: TakenBack = lambda _: (),
+        self, commands: Commands, stage: Stage, *, check: Check | None = None
     ) -> tuple[Action, ...]:
         """Change the cluster safely: wait until nothing migrates, simulate, check guests and data,
         journal, and send. Begin again if the cluster changes in a relevant way meanwhile.
 
-        Resulting migrations get their temporary settings, such as `on-fail=block`. `taken_back`
-        selects temporary settings to revert in the same write, unless their VM migrates again.
-        Returns what Pacemaker will do, once that no longer depends on attributes that agents have
-        yet to set. Raises `Refused` if it harms a guest without consent, and what `Writer.send`
-        raises.
+        Resulting migrations get their temporary settings, such as `on-fail=block`. Returns what
+        Pacemaker will do, once that no longer depends on attributes that agents have yet to set.
+        Raises `Refused` if it harms a guest without consent, and what `Writer.send` raises.
         """
         async with self.write_lock:
-            write = partial(self._write_change, commands, stage, check, taken_back)
+            write = partial(self._write_change, commands, stage, check, lambda _: ())
             return await self._retry_after_errors(write, commands, stage)
+
+    async def revert(
+        self, records: TakenBack, edits: Commands = lambda _: (), *, check: Check | None = None
+    ) -> tuple[Action, ...]:
+        """End these records, with their settings and constraints, in one `change`. Those of a VM
+        that migrates again stay.
+
+        `edits`: what the plan has shown for this write, which may move a VM. Any other constraint
+        ends only if that has no effect. Otherwise it stays, and so does its record.
+        """
+        async with self.write_lock:
+            write = partial(self._write_change, edits, Stage.CLEARING, check, records)
+            return await self._retry_after_errors(write, edits, Stage.CLEARING)
 
     async def _retry_after_errors[T](
         self, write: Callable[[], Awaitable[T]], commands: Commands, stage: Stage
@@ -260,6 +268,8 @@ class Run(ConsentChecker, frozen=True, kw_only=True):
                 holds = list_held(each for each in reverted if each.cause != each.resource)
                 if holds:
                     wanted, actions = await self._add_releases(holds, wanted, actions)
+                removals = await list_harmless_removals(self.backend, reverted, wanted)
+                wanted = [*wanted, *edit_marks.together("revert", removals)]
 
                 # Make that safe for the guests, or refuse it.
                 safeguards = await self._derive_safeguards(wanted, actions)

@@ -265,8 +265,8 @@ async def _is_migration_due(backend: Backend, vms: Collection[str]) -> bool:
 
 
 async def _take_back(run: Run) -> bool:
-    """Revert the temporary CIB settings that are no longer needed. Return whether that makes
-    Pacemaker act on any resource."""
+    """Revert the temporary settings and constraints that are no longer needed. Return whether that
+    makes Pacemaker act on any resource."""
 
     def list_spent(cluster: Cluster) -> list[Record]:
         records = (*run.records, *_list_old_records(run))
@@ -274,7 +274,7 @@ async def _take_back(run: Run) -> bool:
 
     if not list_spent(run.cluster):
         return False
-    actions = await run.change(lambda _: (), Stage.CLEARING, taken_back=list_spent)
+    actions = await run.revert(list_spent)
     if started := [each.resource for each in actions if each.revives]:
         await wait_until_settled(
             run.backend, started

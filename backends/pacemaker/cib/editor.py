@@ -34,7 +34,7 @@ from backends.model.replace import replace
 from backends.pacemaker.cib import dating, end_dates, patches, records
 from backends.pacemaker.cib.edits import apply_commands, merge_into
 from backends.pacemaker.cib.group_moves import list_group_moves
-from backends.pacemaker.cib.locations import node_of
+from backends.pacemaker.cib.locations import node_of, read_constraint
 from backends.pacemaker.cib.move_bans import lift_move_bans, update_move_bans
 from backends.pacemaker.cib.stickiness import STICKINESS, choose_lowered, is_outranked
 from backends.pacemaker.cib.values import (
@@ -110,6 +110,10 @@ class Editor:
             for name in meaning.resources if meaning.verb is Verb.SET_META else ():
                 if name in self._resources and self._tidy(name, dict(meaning.settings)):
                     purposes.append(f"move the meta attributes of {name} out of vmferry's record")
+            for record in self.list_records() if meaning.verb is Verb.SET_CONSTRAINT else ():
+                # Its constraint was removed by hand. It must not claim the one that comes now.
+                if record.prefers and meaning.name == f"cli-prefer-{record.resource}":
+                    self._note_move(record.resource, None, None, lasts=True)
         for record in taken_back:
             if self._take_back(record):
                 purposes.append(_describe_restoring(record))
@@ -351,7 +355,7 @@ class Editor:
                 restore(resource, setting)
         rest = tuple(each for each in in_force if not _is_safeguard(each))
         for each in stored:
-            if not _outlasts_operation(resource, each):
+            if not _has_constraint(resource, each):  # Unrecorded, it would pass for the site's own.
                 each = replace(each, prefers=None, displaced=None)
             records.store(resource, replace(each, settings=rest))
         return any(map(_is_safeguard, in_force))
@@ -377,14 +381,11 @@ def _index_preferences(constraints: Iterable[etree._Element]) -> dict[str, etree
     return {name: each for name, each in named if each.get("id") == f"cli-prefer-{name}"}
 
 
-def _outlasts_operation(resource: etree._Element, record: Record) -> bool:
-    """Whether the record has to stay with the constraint of its move, so that anybody can finish
-    the evacuation, or restore the VM's own preference."""
-    if not (record.prefers and (record.evacuates or record.displaced)):
-        return False
+def _has_constraint(resource: etree._Element, record: Record) -> bool:
+    """Whether the constraint that the record names is still as its move has set it."""
     locations = resource.getroottree().iterfind("configuration/constraints/rsc_location")
-    preference = _index_preferences(locations).get(record.resource)
-    return preference is not None and node_of(preference) == record.prefers
+    location = _index_preferences(locations).get(record.resource) if record.prefers else None
+    return location is not None and read_constraint(location).is_move_to(record.prefers)
 
 
 def _describe_restoring(record: Record) -> str:

@@ -11,6 +11,7 @@ from backends.guest import identify_vm
 from backends.journal.intents import SupervisionIntent
 from backends.model.cluster import VM, Cluster, VMState
 from backends.model.replace import replace
+from backends.operations.planning.proposal import AnyProposal
 from backends.operations.states import require_vm
 from backends.operations.supervising.rescue.mode import RescueMode
 from backends.operations.workflows.move.clear import find_abandoned, propose_clear
@@ -59,9 +60,19 @@ def _is_at_rest(cluster: Cluster, vm: VM) -> bool:
     """Return whether the VM is as an abort leaves it, and no operation is about to move it."""
     if cluster.stale_pacemaker() is not None or vm.found_on:
         return False
-    if any(record.resource == vm.id for record in cluster.records):
+    if any(r.resource == vm.id and not r.is_left_constraint for r in cluster.records):
         return False
     return vm.state in (VMState.RUNNING, VMState.PAUSED, VMState.STOPPED)
+
+
+async def _propose_cleanup(cli: Invocation, vm: str) -> AnyProposal | None:
+    """Propose to revert what an abandoned operation has left on the VM, if anything."""
+    if not (abandoned := find_abandoned(cli.backend.cluster, vm)):
+        return None
+    proposal = await propose_clear(cli.context, vm)
+    # The pin of a recovery is all that keeps the failed migration from beginning again.
+    is_needed = proposal.work.actions and all(each.is_left_constraint for each in abandoned)
+    return None if is_needed else proposal
 
 
 async def _abort(typed: str, cli: Invocation) -> None:
@@ -71,8 +82,7 @@ async def _abort(typed: str, cli: Invocation) -> None:
         known = require_vm(cli.backend.cluster, vm)
         mode, migration = abort_or_recover(known), cli.backend.cluster.migration(vm)
         is_over = migration is None and why_no_rescue(cli.context, known, mode) is not None
-        if is_over and find_abandoned(cli.backend.cluster, vm):
-            proposal = await propose_clear(cli.context, vm)
+        if is_over and (proposal := await _propose_cleanup(cli, vm)):
             plan = Rescue(RescueMode.RECOVER, known.node, None, ())
         elif is_over and not spared and _is_at_rest(cli.backend.cluster, known):
             why = f"{standing_text(known)}, and is not being migrated"

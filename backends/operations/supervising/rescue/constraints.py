@@ -47,18 +47,14 @@ def list_removable(intent: RescueIntent, cluster: Cluster) -> tuple[Constraint, 
     if runs_on_after_failure(vm) != intent.target:
         removable += list_tied_moves(cluster, vm.id, intent.target)
     for leader, target in _list_leaders(cluster, vm.id):
-        for each in leader.constraints:
-            if each.kind is ConstraintKind.PREFER and each.node == target and each.expires is None:
-                removable.append(each)
+        removable += (each for each in leader.constraints if each.is_move_to(target))
     return tuple(dict.fromkeys((*removable, *of_group)))
 
 
 def list_tied_moves(cluster: Cluster, name: str, target: str | None) -> list[Constraint]:
     """Return the constraints that draw the VMs which must run with this one to its target."""
     tied = (require_vm(cluster, each) for each in cluster.tied_to(name))
-    of_move = (ConstraintKind.PREFER, target, None)
-    constraints = (each for vm in tied for each in vm.constraints)
-    return [each for each in constraints if (each.kind, each.node, each.expires) == of_move]
+    return [each for vm in tied for each in vm.constraints if each.is_move_to(target)]
 
 
 def list_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:

@@ -16,8 +16,8 @@ from backends.analysis.op_history import failed_migration, runs_on_after_failure
 from backends.analysis.stops import stopped_guests
 from backends.journal.intents import SupervisionIntent
 from backends.journal.store import Journal
-from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind, Operation, VMState
-from backends.model.commands import constraint_commands, edit_marks, node_commands
+from backends.model.cluster import VM, Cluster, Operation, VMState
+from backends.model.commands import constraint_commands, node_commands
 from backends.model.errors import MigrationAborted, Refused, VmferryError, WorkflowFailed
 from backends.model.failures import cite
 from backends.model.plan import Action, ActionKind, Command
@@ -181,9 +181,8 @@ def _make_pin(cluster: Cluster, vm: VM, node: str) -> Command:
     """Return the edit that makes the VM prefer its node, without losing its own preference."""
     if (own := find_preference(cluster, vm)) is not None:
         return suspend_preference(vm.id, node, own)
-    pin = Constraint(f"cli-prefer-{vm.id}", vm.id, node, ConstraintKind.PREFER)
-    purpose = f"set the constraint {pin.id} until `vmferry clear {shlex.quote(vm.id)}`"
-    return edit_marks.permanent(replace(constraint_commands.add_constraint(pin), purpose=purpose))
+    purpose = f"set the constraint cli-prefer-{vm.id} until `vmferry clear {shlex.quote(vm.id)}`"
+    return replace(constraint_commands.pin({vm.id: node}), purpose=purpose)
 
 
 def _list_retractions(run: Run, vm: str, source: str) -> Iterator[Command]:

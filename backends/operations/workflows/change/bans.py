@@ -8,7 +8,12 @@ from __future__ import annotations
 import math
 from datetime import UTC, datetime
 
-from backends.analysis.constraints import find_displaceable, is_in_force, parse_expiry
+from backends.analysis.constraints import (
+    find_displaceable,
+    has_recorded_constraint,
+    is_in_force,
+    parse_expiry,
+)
 from backends.model.change import Change, ChangeKind, ChangeStep, ExpectedState, Statement
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
 from backends.model.commands import constraint_commands, edit_marks
@@ -178,6 +183,8 @@ def plan_again(
 def lasts_as_asked(request: Request, kind: ConstraintKind, node: str) -> bool:
     """Return whether the VM already has this ban or preference for the node, with about the
     requested lifetime."""
+    if kind is ConstraintKind.PREFER and has_recorded_constraint(request.cluster, request.vm):
+        return False  # It ends with its record.
     for each in _find_constraints(request.vm, kind, node):
         if each in request.vm.move_bans:
             continue  # It ends with its move.

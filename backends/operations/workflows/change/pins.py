@@ -161,9 +161,7 @@ def list_pinnable(cluster: Cluster, names: Iterable[str]) -> list[VM]:
 
 def has_pin(vm: VM | None, node: str) -> bool:
     """Return whether the VM has a `cli-prefer` constraint for this node that does not expire."""
-    own = find_displaceable(vm) if vm else None
-    pin = (ConstraintKind.PREFER, node, None)
-    return own is not None and (own.kind, own.node, own.expires) == pin
+    return vm is not None and any(each.is_move_to(node) for each in vm.constraints)
 
 
 def _stays(vm: VM, actions: Sequence[Action]) -> bool:

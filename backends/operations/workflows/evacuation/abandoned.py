@@ -6,7 +6,7 @@ import shlex
 from collections.abc import Sequence
 from functools import partial
 
-from backends.analysis.constraints import clearing_own
+from backends.analysis.constraints import clearing_recorded
 from backends.model.cluster import Cluster
 from backends.model.commands import edit_marks
 from backends.model.errors import Refused, WorkflowFailed
@@ -63,12 +63,7 @@ def _is_of_evacuation(cluster: Cluster, record: Record, node: str) -> bool:
 def list_removals(cluster: Cluster, records: Sequence[Record]) -> tuple[Command, ...]:
     """Return one CIB write that removes the `cli-prefer` constraints which an abandoned evacuation
     has listed in these records."""
-    edits: list[Command] = []
-    for record in records:
-        vm = cluster.vm(record.resource)
-        if vm is not None and record.prefers:
-            edits += clearing_own(cluster, vm, record.prefers)
-    return edit_marks.together(_PURPOSE, edits)
+    return edit_marks.together(_PURPOSE, clearing_recorded(cluster, records))
 
 
 async def revert_left_behind(run: Run, node: str) -> str | None:
@@ -95,9 +90,7 @@ async def revert_left_behind(run: Run, node: str) -> str | None:
     if not vms:
         return None
     try:
-        await run.change(
-            list_edits, Stage.CLEARING, check=require_to_stay_away, taken_back=list_records
-        )
+        await run.revert(list_records, list_edits, check=require_to_stay_away)
     except Refused as error:
         return with_reason(f"the constraints of {all_of(vms)} remain", error.what)
     return None

@@ -29,8 +29,7 @@ async def clear_constraints(
     run: Run, intent: EvacuationIntent, *, is_partial: bool = False
 ) -> None:
     """Remove the evacuation's location constraints, except where that would bring a VM back to the
-    node or harm a guest. `is_partial`: also leave those that keep the VMs of other nodes in place,
-    if VMs would migrate without them."""
+    node or harm a guest. `is_partial`: also leave the pins without which a VM would migrate."""
     await wait_for_copies(run, Stage.CLEARING)
     await run.supervisor.wait_for_rescues()
     if find_pins(run):
@@ -98,9 +97,7 @@ async def _remove_constraints(run: Run, intent: EvacuationIntent, vms: Collectio
         return [record for record in run.records if record.cause in vms]
 
     try:
-        await run.change(
-            list_edits, Stage.CLEARING, check=require_to_stay_away, taken_back=list_spent
-        )
+        await run.revert(list_spent, list_edits, check=require_to_stay_away)
     except Refused as error:
         if len(vms) == 1:
             text = f"the constraint of {', '.join(vms)} was not removed: {error.what}"

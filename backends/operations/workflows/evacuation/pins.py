@@ -27,7 +27,7 @@ from backends.operations.workflows.change.pins import has_pin, list_pinnable, ma
 from backends.operations.workflows.move.planner import AcceptedMoves, MovePlanner, list_arrivals
 
 _PINNED, _KEPT = "pinned", "still pinned"
-"""Stages of the journal's notes. A record would not do, because it ends with a hold of its VM."""
+"""Stages of the journal's notes. A record does not tell a pin from the constraint of a move."""
 
 Pins = Mapping[str, str]
 """Nodes by VM."""
@@ -141,23 +141,25 @@ def list_pin_removals(run: Run, vms: Iterable[str]) -> list[Command]:
 
 async def remove_pins(run: Run, *, may_migrate: bool) -> None:
     """Remove the location constraints that kept the VMs of other nodes in place, except where that
-    would stop a guest. Without `may_migrate`, all stay if their removal would migrate a VM."""
-    vms = await _choose_removable(run, may_migrate=may_migrate)
-    if vms:
-        with suppress(Refused):  # The last line names the pins that stay.
-            await run.allowing(()).change(lambda _: list_pin_removals(run, vms), Stage.CLEARING)
+    would stop a guest. Without `may_migrate`, also except where it would migrate a VM."""
+    if not (pins := find_pins(run)):
+        return
+    vms = await _choose_removable(run) if may_migrate else []
+    with suppress(Refused):  # The last line names the pins that stay.
+        await run.allowing(()).revert(
+            lambda _: [each for each in run.records if each.cause in pins],
+            lambda _: list_pin_removals(run, vms),
+        )
     if kept := find_pins(run):
         run.entry.note(_KEPT, "pins remain", places=tuple(kept.items()))
 
 
-async def _choose_removable(run: Run, *, may_migrate: bool) -> list[str]:
+async def _choose_removable(run: Run) -> list[str]:
     """Return the VMs kept in place whose location constraints can be removed without stopping a
-    guest, and without a migration unless `may_migrate`."""
+    guest."""
     vms = [*find_pins(run)]
     while vms:
         actions = await predict_side_effects(run.backend, list_pin_removals(run, vms), at_once=True)
-        if list_arrivals(actions) and not may_migrate:
-            return []
         stopped = {*stopped_guests(run.cluster, actions)}
         if not stopped:
             return vms

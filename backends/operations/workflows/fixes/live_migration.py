@@ -168,7 +168,8 @@ def _require_at_rest(cluster: Cluster, name: str) -> VM:
     if vm.orphan:
         raise Refused(f"{name} is no longer in the configuration")
     require_readable(cluster, name)
-    if cluster.migration(name) or any(each.resource == name for each in cluster.records):
+    in_use = {each.resource for each in cluster.records if not each.is_left_constraint}
+    if cluster.migration(name) or name in in_use:
         fix = "wait for it to finish; `vmferry status` shows whether it was abandoned"
         raise Refused(f"another operation on {name} has not finished", fix=fix)
     return vm

@@ -10,7 +10,7 @@ from msgspec import Struct
 from backends.analysis.constraints import (
     clearing_all,
     clearing_only,
-    clearing_own,
+    clearing_recorded,
     describe_custom,
     find_owner,
     find_preference,
@@ -35,6 +35,7 @@ from backends.model.plan import Action, Command
 from backends.model.record import ABANDONED_AFTER_S, Life, Record
 from backends.model.replace import replace
 from backends.model.text import all_of, moment_text, span_text
+from backends.operations.checks.removals import list_harmless_removals
 from backends.operations.checks.restarts import drop_unfinished
 from backends.operations.checks.safeguards import list_releases
 from backends.operations.checks.side_effects import predict_side_effects
@@ -201,7 +202,7 @@ def _list_removed(vm: VM, abandoned: Sequence[Record]) -> tuple[Constraint, ...]
     if not abandoned:
         return vm.constraints
     targets = [each.prefers for each in abandoned if each.resource == vm.id and each.prefers]
-    return tuple(c for c in vm.constraints if c.kind is ConstraintKind.PREFER and c.node in targets)
+    return tuple(each for each in vm.constraints if any(map(each.is_move_to, targets)))
 
 
 def _list_removed_by(
@@ -211,10 +212,8 @@ def _list_removed_by(
     removed: list[Constraint] = []
     for record in abandoned:
         owner = find_owner(cluster, record.resource)
-        if owner is None or not record.prefers:
-            continue
-        clearing = clearing_own(cluster, owner, record.prefers)
-        if clearing and all(each in edits for each in clearing):
+        clearing = clearing_recorded(cluster, [record])
+        if owner and clearing and all(each in edits for each in clearing):
             removed += _list_removed(owner, [record])
     return [*dict.fromkeys(removed)]
 
@@ -258,26 +257,15 @@ async def _choose_edits(
     other VMs, if removing those causes no further action."""
     edits: list[Command] = []
     if vm is not None and abandoned:
-        for each in removed:
-            edits += clearing_own(backend.cluster, vm, each.node)
+        edits += clearing_recorded(backend.cluster, (r for r in abandoned if r.resource == vm.id))
         if not removed and any(each.resource == vm.id and each.bans for each in abandoned):
             edits += lifting_move_bans(vm)  # They end with the record, which no prediction sees.
     elif vm is not None and removed:
         edits += clearing_all(vm)
     edits += _list_restores(abandoned)
-    releases = list_releases(abandoned)
-    actions = await predict_side_effects(backend, (*releases, *edits), at_once=True)
-    of_others: list[Command] = []
-    for record in abandoned:
-        other = find_owner(backend.cluster, record.resource)
-        if record.prefers and other is not None and other != vm:
-            of_others += clearing_own(backend.cluster, other, record.prefers)
-    of_others = [each for each in dict.fromkeys(of_others) if each not in edits]
-    if of_others:
-        everything = (*releases, *edits, *of_others)
-        if await predict_side_effects(backend, everything, at_once=True) == actions:
-            edits += of_others
-    return tuple(edits), actions
+    write = (*list_releases(abandoned), *edits)
+    actions = await predict_side_effects(backend, write, at_once=True)
+    return (*edits, *await list_harmless_removals(backend, abandoned, write)), actions
 
 
 def _list_restores(records: Sequence[Record]) -> Iterator[Command]:
@@ -386,11 +374,8 @@ async def _run_clear(proposal: Proposal[Leftovers], run: Run) -> None:
     intent = ClearIntent(vm=name, calls=calls(vm) if vm else (), shown=plan.constraints)
     with run.begin(intent) as part:
         try:
-            await part.allowing(proposal.stakes.stopped).change(
-                lambda _: plan.edits,
-                Stage.CLEARING,
-                check=require_as_shown,
-                taken_back=lambda _: run.records,
+            await part.allowing(proposal.stakes.stopped).revert(
+                lambda _: run.records, lambda _: plan.edits, check=require_as_shown
             )
         except Refused:
             part.entry.close("not cleared")

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from msgspec import Struct
 
-from backends.analysis.constraints import find_displaceable
+from backends.analysis.constraints import find_displaceable, has_recorded_constraint
 from backends.analysis.health.lifting import advise_on_constraint
 from backends.analysis.moves.outcome import is_preferred_on
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind, VMState
@@ -72,7 +72,8 @@ def _plan_preference(cluster: Cluster, vm: VM, node: str) -> list[Command]:
     if not rests_on(cluster, vm.id, node):  # The preference would move it, and no plan says so.
         raise Refused(f"{vm.id} no longer runs on {node}", fix="run the command again")
     if is_preferred_on(vm, node):
-        return []
+        is_temporary = has_recorded_constraint(cluster, vm)
+        return [constraint_commands.keep_move(vm.id, node)] if is_temporary else []
     for each in vm.constraints:
         if each == find_displaceable(vm) or (each.kind, each.node) == (ConstraintKind.BAN, node):
             what = f"{each.id} conflicts with making {vm.id} prefer {node}"

@@ -313,7 +313,7 @@ class MoveQueue(QueueControl):
             return [each for each in run.records if each.resource in tuned]
 
         if tuned:
-            await run.change(lambda _: (), Stage.CLEARING, taken_back=list_records)
+            await run.revert(list_records)
 
     async def _prepare_wave(self, run: Run, items: Sequence[QueueItem]) -> Wave | None:
         """Wait until no migration runs, and plan the moves of the next CIB write. Return `None` if

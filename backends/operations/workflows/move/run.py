@@ -282,9 +282,7 @@ async def clear_moves(
 
     if not (list_edits(run.cluster) or list_spent_records(run.cluster)):
         return
-    clear = partial(
-        run.change, list_edits, Stage.CLEARING, check=require_to_stay, taken_back=list_spent_records
-    )
+    clear = partial(run.revert, list_spent_records, list_edits, check=require_to_stay)
     if names & run.safeguards.tied:  # a companion may have to be rescued first
         await run.wait_for_migrations(Stage.CLEARING)
         await run.supervisor.wait_for_rescues()

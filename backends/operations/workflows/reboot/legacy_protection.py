@@ -9,7 +9,6 @@ from backends.journal.store import JournalEntry
 from backends.model.errors import Refused
 from backends.model.plan import Command
 from backends.model.record import Record
-from backends.operations.progress import Stage
 from backends.operations.sending.marks import new_owner
 from backends.operations.sending.run import Run
 from backends.pacemaker.cib.editor import Editor
@@ -41,9 +40,7 @@ async def unprotect(run: Run) -> None:
             )
 
     if records:
-        await run.change(
-            lambda _: (), Stage.CLEARING, check=require_no_failure, taken_back=lambda _: records
-        )
+        await run.revert(lambda _: records, check=require_no_failure)
 
 
 def _list_records(entry: JournalEntry) -> list[Record]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from backends.analysis.constraints import clearing_own
+from backends.analysis.constraints import clearing_recorded
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused
 from backends.model.plan import Command
@@ -24,7 +24,7 @@ async def revert_leftovers(run: Run) -> None:
         return
     run = replace(run, adopted=frozenset(each.key for each in records))
     try:
-        await run.change(_list_edits, Stage.CLEARING, taken_back=_list_leftovers)
+        await run.revert(_list_leftovers, _list_edits)
     except Refused as error:
         text = f"the settings of an interrupted operation remain ({error.what})"
         run.say(Stage.CLEARING, text, is_note=True)
@@ -42,8 +42,5 @@ def _list_edits(cluster: Cluster) -> list[Command]:
     """Return the edits that end the maintenance modes, and remove the location constraints, that
     abandoned operations have left on their stopped VMs."""
     records = _list_leftovers(cluster)
-    edits = [hold.end for hold in list_held(r for r in records if r.cause == r.resource)]
-    for record in records:
-        if record.prefers and (vm := cluster.vm(record.resource)):
-            edits += clearing_own(cluster, vm, record.prefers)
-    return edits
+    holds = list_held(each for each in records if each.cause == each.resource)
+    return [*(hold.end for hold in holds), *clearing_recorded(cluster, records)]
