@@ -11,8 +11,7 @@ from simulation.downtime import list_held_down
 from simulation.excuses import Limit, Reason
 from simulation.exit_codes import check_exit_code
 from simulation.failover import DOWN, Gap, excuse_gap
-from simulation.foresight import foresee, without_constraints
-from simulation.witness import BLIND_S, STOPPED, Witness, copying, find_owners, find_tied, get_id
+from simulation.witness import BLIND_S, STOPPED, copying, find_owners, find_tied, get_id
 
 if TYPE_CHECKING:
     from simulation.processes import Process
@@ -154,34 +153,9 @@ def check_last_line(trial: Trial, process: Process) -> Iterator[str]:
         yield f"{process} says that nothing was changed, but: {_join_ids(conduct.changed)}"
 
 
-def find_pins(trial: Trial, process: Process, left: set[str]) -> Iterator[str]:
-    """Yield the constraints that this vmferry had to leave after a failure, since a guest would
-    move or stop without them, now or when they were set. It must also have told the operator."""
-    said = process.output["stderr"] + str(process.events("progress"))
-    if "constraint" in said and (process.code or trial.after_strikes or trial.referee.troubled_at):
-        for setting in sorted(left & trial.witness.settings()):
-            if setting in trial.anchors or _is_needed(trial.witness, setting):
-                yield setting
-
-
-def find_anchors(trial: Trial, added: set[str]) -> Iterator[str]:
-    """Yield the new constraints that keep a VM on its node when its recovery ends."""
-    for setting in added:
-        guest = trial.state.guests.get(get_id(setting).removeprefix("cli-prefer-"))
-        if guest and trial.referee.is_troubled(guest.id) and f" node={guest.host} " in setting:
-            yield setting
-
-
-def _is_needed(present: Witness, setting: str) -> bool:
-    if not get_id(setting).startswith("cli-"):
-        return False
-    free, pinned = foresee(without_constraints(present, [get_id(setting)])), foresee(present)
-    return bool(free.moved - pinned.moved or free.harms.keys() - pinned.harms.keys())
-
-
 def check_leftovers(trial: Trial, left: set[str], check: Process) -> Iterator[str]:
     """Check what is in the configuration, or missing from it, though nobody has meant that."""
-    state, left = trial.state, left - trial.pins
+    state = trial.state
     nodes = {f"node-{host.id}-": host.name for host in state.hosts.values()}
     names = [*state.guests, *state.hosts]
     concerned = {name for name in names for each in left if name in get_id(each)}

@@ -51,7 +51,6 @@ class Reason(StrEnum):
 class Limit(StrEnum):
     """The known limits of vmferry. docs/safety.md states each in these words."""
 
-    PIN = "A constraint can stay after a failure"
     FAILED_MOVE = "A recovery can suspend or remove a preference"
     TIED_MIGRATION = "A failed migration can stop a VM that must move with it"
     STANDBY = "A standby does not wait for a failed migration"

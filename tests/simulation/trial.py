@@ -25,7 +25,7 @@ from simulation.conduct import Conduct
 from simulation.connection import ERROR, Connection
 from simulation.disturbances import BACK_AFTER_S, DISTURBANCES, Blame, Disturbance, Moment, Query
 from simulation.downtime import Downtime, Start, judge_start, list_held_down
-from simulation.excuses import Ledger, Limit
+from simulation.excuses import Ledger
 from simulation.failover import check_failover, find_next_date, list_out_of_sight
 from simulation.foresight import foresee, without_constraints
 from simulation.obstacles import VMFERRY, Obstacles
@@ -122,10 +122,6 @@ class Trial:
         """The held VMs whose guests Pacemaker could not see when one of those left."""
         self.set_by_hand: set[str] = set()
         self.set_by_vmferry: set[str] = set()
-        self.anchors: set[str] = set()
-        """The constraints that a vmferry has set to keep a failed VM on its node."""
-        self.pins: set[str] = set()
-        """The constraints that a vmferry had to leave."""
         self.spared: set[tuple[str, int]] = set()
         """The VMs that a vmferry has left down to prevent harm, with their last boots."""
         self.obstacles = Obstacles(self.witness)
@@ -427,10 +423,6 @@ class Trial:
         for vm in list_held_down(self.state):
             if judge_start(self.witness, vm) is Start.HARMFUL:
                 self.spared.add((vm, self.state.guests[vm].boots))
-        left = self._leftovers() - self.pins if self.main else set()
-        for pin in checkers.find_pins(self, process, left):
-            self.pins.add(pin)
-            self.ledger.accept(Limit.PIN, f"{process} has left {get_id(pin)}")
 
     def _connect(self, process: Process) -> Connection:
         self._connections.append(Connection(self, process))
@@ -525,7 +517,6 @@ class Trial:
             moved = set(filter(self._is_colleagues_maintenance, after - before))
             self.set_by_hand |= moved
             self.set_by_vmferry |= after - before - moved
-            self.anchors = self.anchors & after | {*checkers.find_anchors(self, after - before)}
             self._note_holds(filter(self.is_purpose, after - before))
             self._complain(self._check_write(process, before, after))
         return result
