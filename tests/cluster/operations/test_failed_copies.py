@@ -137,10 +137,14 @@ def test_clear_removes_the_constraint_that_a_recovery_leaves(operator, aftermath
         ended = unstandby.end().expect(FAILED)
     assert lab.where("web2") == "alpha"
     assert "cli-prefer-web2 until `vmferry clear web2`" in ended.said
+    assert "web2 has the constraint for alpha" in operator.wait_for_alarm().said
+    operator.run("abort", "web2", "--yes").expect(DONE)
+    assert lab.where("web2") == "alpha"
     with hurried(lab):
         operator.run("clear", "web2", "--yes").expect(DONE)
     assert lab.where("web2") == "charlie"
     assert "cli-prefer" not in lab.cluster.ask("cibadmin", "--query", "--scope", "constraints")
+    assert "vmferry-run" not in lab.cluster.ask("cibadmin", "--query", "--scope", "resources")
     aftermath.check_harm((), Cause.POWER)  # the standby has changed on purpose
 
 
