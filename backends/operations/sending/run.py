@@ -32,6 +32,7 @@ from backends.model.plan import Action, ActionKind, Command
 from backends.model.record import Record
 from backends.model.replace import replace
 from backends.model.text import with_reason
+from backends.operations.checks.ends import confirm_streams
 from backends.operations.checks.hold_release import list_held
 from backends.operations.checks.migration_risks import require_known_risks
 from backends.operations.checks.removals import list_harmless_removals
@@ -313,6 +314,7 @@ class Run(ConsentChecker, frozen=True, kw_only=True):
         forecasts = await forecast_migrations(
             self.backend, self.journal, actions, self.terms, known
         )
+        forecasts = await confirm_streams(self.backend, forecasts)
         moved = self.safeguards.moved | moved_by(wanted)
         return await derive_safeguards(self.backend, self.terms, forecasts, moved)
 
