@@ -12,16 +12,17 @@ from backends.model.findings import Probe
 Version = tuple[int, ...]
 
 # libvirt tells the version of a running QEMU only through its monitor, which taints the domain.
-# The process keeps its program even after an update has replaced the file. A library also has a
-# part that is not writable, and a file with the guest's memory has none.
+# The process keeps its program even after an update has replaced the file. It also maps its
+# libraries and the guest's kernel privately, but keeps only the files with memory open.
 _RUNNING = r"""
 read -r pid <"/run/libvirt/qemu/$1.pid"
 grep -a -o -e 'QEMU emulator version [0-9.]*' -e ZSTD_compressStream2 "/proc/$pid/exe"
 readlink "/proc/$pid/exe" && grep Cpus_allowed: "/proc/$pid/status"
 echo "flash: $(grep -a -c pflash "/proc/$pid/cmdline")"
-awk '$6 ~ /^\// { path = substr($0, index($0, "/")); if ($2 ~ /w/) data[path]; else code[path] }
-END { for (path in data) if (!(path in code)) print "maps " path; if (NR) print "end of maps" }
-' "/proc/$pid/maps"
+readlink "/proc/$pid/fd"/* | awk '!is_map { is_open[$0]; files++; next }
+{ path = substr($0, index($0, "/")); maps++ }
+$2 ~ /w/ && $6 ~ /^\// && ($2 ~ /s/ || path in is_open) { print "maps " path }
+END { if (files && maps) print "end of maps" }' - is_map=1 "/proc/$pid/maps"
 """
 _NO_LASTING_MEMORY = re.compile(
     r"(/memfd:.*|/\[aio]|/dev/zero|/SYSV\w+|.*/qemu_back_mem\.[^/]*) \(deleted\)"
@@ -66,12 +67,12 @@ def parse_emulator(text: str) -> Emulator:
     version = re.search(r"^QEMU emulator version (\d.*)", text, re.MULTILINE)
     mask = re.search(r"^Cpus_allowed:\s*([0-9a-f][0-9a-f,]*)$", text, re.MULTILINE)
     mapped, lines = re.findall(r"^maps (.*)", text, re.MULTILINE), text.splitlines()
-    files = sorted(path for path in mapped if not _NO_LASTING_MEMORY.fullmatch(path))
+    files = {path for path in mapped if not _NO_LASTING_MEMORY.fullmatch(path)}
     return Emulator(
         parse_version(version and version[1]),
         "ZSTD_compressStream2" in text and _USUAL_PATH.search(text) is not None,
         int(mask[1].replace(",", ""), 16).bit_count() if mask else 0,
-        memory_files=tuple(files) if "end of maps" in lines else None,
+        memory_files=tuple(sorted(files)) if "end of maps" in lines else None,
         has_flash="flash: 0" not in lines,
     )
 

@@ -9,9 +9,11 @@ import pytest
 from backends.model.emulator import parse_emulator, running_probe
 
 GUEST = """
-import mmap, sys
+import mmap, os, sys
 with open(sys.argv[1], "r+b") as file:
     memory = mmap.mmap(file.fileno(), 0, int(sys.argv[2]))
+if "-kernel" in sys.argv:
+    os.closerange(3, 100)
 print(flush=True)
 input()
 """
@@ -50,6 +52,10 @@ def test_a_file_with_memory_is_found_among_the_libraries(tmp_path, name, flags):
 )
 def test_a_deleted_file_is_safe_only_if_qemu_has_made_it(tmp_path, name, is_safe):
     assert ask_guest(tmp_path, name, is_deleted=True).arrives_in_empty_memory is is_safe
+
+
+def test_a_kernel_is_mapped_too_but_is_no_memory_of_the_guest(tmp_path):
+    assert ask_guest(tmp_path, "vmlinuz", "-kernel", flags=mmap.MAP_PRIVATE).arrives_in_empty_memory
 
 
 def test_uefi_is_loaded_on_the_target(tmp_path):
