@@ -6,7 +6,7 @@ import shlex
 from collections.abc import Iterable, Iterator
 from datetime import datetime
 
-from backends.analysis.constraints import is_under_way
+from backends.analysis.constraints import clearing_recorded, is_under_way
 from backends.analysis.health.problems import Grade, Problem, ProblemKind, Suggestion
 from backends.model.cluster import Cluster
 from backends.model.cluster_shell import in_shell
@@ -118,7 +118,13 @@ def require_readable(cluster: Cluster, resource: str) -> None:
 
 def list_leftovers(cluster: Cluster) -> list[Record]:
     """Return the records whose operation is not known to run."""
-    return [each for each in cluster.records if not is_under_way(cluster, each)]
+    return [as_it_stands(cluster, r) for r in cluster.records if not is_under_way(cluster, r)]
+
+
+def as_it_stands(cluster: Cluster, record: Record) -> Record:
+    """Return the record without its constraint, if somebody has removed that by hand."""
+    is_gone = record.prefers and not clearing_recorded(cluster, [record])
+    return replace(record, prefers=None, displaced=None) if is_gone else record
 
 
 def find_block_ends(records: Iterable[Record]) -> dict[str, str]:

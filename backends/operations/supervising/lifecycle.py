@@ -15,7 +15,7 @@ from backends.backend import Backend
 from backends.journal.intents import SupervisionIntent
 from backends.model.cluster import Cluster
 from backends.model.consent import DEFAULT_TERMS, MigrationTerms
-from backends.model.errors import VmferryError, WorkflowFailed
+from backends.model.errors import NotPermitted, VmferryError, WorkflowFailed
 from backends.model.migration import DEFAULT_MAX_PAUSE_MS, MigrationPolicy
 from backends.model.plan import ActionKind
 from backends.model.record import Record, describe_settings
@@ -274,7 +274,12 @@ async def _take_back(run: Run) -> bool:
 
     if not list_spent(run.cluster):
         return False
-    actions = await run.revert(list_spent)
+    try:
+        actions = await run.revert(list_spent)
+    except NotPermitted:
+        if all(each.is_left_constraint for each in list_spent(run.cluster)):
+            return False  # A colleague's pin is no reason to fail a login that may write no record.
+        raise
     if started := [each.resource for each in actions if each.revives]:
         await wait_until_settled(
             run.backend, started

@@ -5,8 +5,27 @@ from __future__ import annotations
 import pytest
 
 from backends.model.commands import constraint_commands
+from backends.model.errors import NotPermitted
+from backends.model.meaning import Verb
 from backends.model.replace import replace
+from backends.writer import Writer
 from support.cli.scene import calm, end_of
+
+
+class ConstraintsOnly(Writer):
+    """A login that ACLs restrict to constraints."""
+
+    def __init__(self, writer):
+        self._writer = writer
+
+    async def require_permission(self, commands):
+        if any(each.meaning.verb not in (Verb.MOVE, Verb.CLEAR) for each in commands):
+            raise NotPermitted("permission denied")
+
+    async def send(self, command):
+        if "configuration/resources" in str(command):
+            raise NotPermitted("permission denied")
+        return await self._writer.send(command)
 
 
 def list_left(backend):
@@ -82,3 +101,20 @@ def test_a_colleagues_preference_with_a_lifetime_is_not_the_pin(vmferry, backend
     backend.world.execute(constraint_commands.add_constraint(own).argv)
     assert vmferry("clear", "web1", "--yes", on=backend).code == 0
     assert list_left(backend) == ("alpha", ["cli-prefer-web1"], [])
+
+
+@pytest.mark.parametrize("line", ["check --quick", "status"])
+def test_a_pin_that_was_removed_by_hand_is_not_said_to_be_there(vmferry, backend, line):
+    del backend.world.guest("web1").preferences["bravo"]
+    backend.world.execute(constraint_commands.clear("web1").argv)
+    said = " ".join(vmferry(*line.split(), on=backend).out.split())
+    assert "web1 has its record" in said and "vmferry clear web1" in said
+    assert vmferry("clear", "web1", "--yes", on=backend).code == 0
+    assert list_left(backend) == ("alpha", [], [])
+
+
+@pytest.mark.parametrize("line", ["move web1 bravo", "clear web1"])
+def test_a_pin_does_not_fail_a_login_that_may_write_no_record(vmferry, backend, line):
+    backend.writer = ConstraintsOnly(backend.writer)
+    ended = vmferry(*line.split(), "--yes", on=backend)
+    assert (ended.code, list_left(backend)[:2]) == (0, ("bravo", [])), ended.err

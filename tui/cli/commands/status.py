@@ -9,7 +9,12 @@ import click
 
 from backends.analysis.health.assessment import judge_health
 from backends.analysis.health.causes import Errors
-from backends.analysis.health.leftovers import advise_on_reboot, advise_on_record, describe_record
+from backends.analysis.health.leftovers import (
+    advise_on_reboot,
+    advise_on_record,
+    as_it_stands,
+    describe_record,
+)
 from backends.analysis.health.problems import Assessment, Health, HealthInputs, Problem, ProblemKind
 from backends.analysis.health.sightings import sighting_text
 from backends.analysis.hosts import list_missed_sources, needs_libvirt
@@ -280,7 +285,7 @@ def _operations(cluster: Cluster) -> Iterator[str]:
             step += f", and `{go_on.command}` continues the unfinished rolling reboot"
         if record.unreadable and record.life is Life.ABANDONED:
             step = f"; {advice.text}"
-        yield f"{describe_record(record)}{step}"
+        yield f"{describe_record(as_it_stands(cluster, record))}{step}"
 
 
 def _failures(cluster: Cluster, errors: Errors) -> Iterator[str]:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 
 from msgspec import Struct
 
+from backends.analysis.constraints import has_recorded_constraint
 from backends.analysis.health.lifting import advise_on_move_constraint
 from backends.analysis.states import node_state_text, standing_text, state_text
 from backends.backend import Backend
@@ -90,7 +91,7 @@ def state_words(backend: Backend, vm_id: str) -> str:
         return f"it is not known where {vm_id} is now"
     where = f" on {vm.node}" if vm.node else ""
     still = ""
-    if any(each.resource == vm_id and each.prefers for each in backend.cluster.records):
+    if has_recorded_constraint(backend.cluster, vm):
         removal = advise_on_move_constraint(backend.cluster, vm_id)
         still = f"; cli-prefer-{vm_id} is still set, so run `{removal}` once {vm_id} has settled"
     kept = "; it is in maintenance mode, which `vmferry abort` ends" if vm.own_maintenance else ""
