@@ -1,4 +1,4 @@
-"""No constraint of a killed operation loses its record, whatever a colleague does next."""
+"""No constraint loses its record after a kill or a failure, whatever a colleague does next."""
 
 from __future__ import annotations
 
@@ -57,5 +57,23 @@ def make_trial(first: str) -> type[Trial]:
 )
 def test_the_advice_of_check_leads_to_a_clean_cluster(case: str, first: str) -> None:
     result = run(Case.parse(case), make_trial(first))
+    assert result.case == Case.parse(case)
+    assert not result.complaints, "\n".join(result.trace)
+
+
+@pytest.mark.parametrize(
+    "case",
+    [
+        # A recovery pins web1, and the evacuation then moves it again.
+        "0 evacuate-busy replica-lures@7",
+        "1 evacuate-busy replica-lures@7",
+        # web1 is blocked when its move ends. The fencing of its node restarts it on the target.
+        "187 migrate source-stops-services@4 source-silent@5",
+        # vmferry is killed after a recovery has pinned web1.
+        "0 unstandby copy-stalls@9 killed-for-good@17",
+    ],
+)
+def test_no_constraint_is_left_unnamed_after_a_failed_migration(case: str) -> None:
+    result = run(Case.parse(case))
     assert result.case == Case.parse(case)
     assert not result.complaints, "\n".join(result.trace)
