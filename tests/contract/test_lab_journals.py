@@ -21,6 +21,7 @@ from backends.model.cluster import Constraint, ConstraintKind
 from backends.model.commands import constraint_commands, resource_commands
 from backends.model.errors import VmferryError, WorkflowFailed
 from backends.model.replace import replace
+from backends.operations.checks.safeguards import list_releases
 from backends.operations.planning.proposal import Context
 from backends.operations.resume import describe, find_interrupted, resume
 from backends.operations.sending.marks import new_owner
@@ -172,6 +173,18 @@ def test_record_4_has_its_end_date() -> None:
         parsed = parse_cib(cib, clock=Clock(now))
         assert [each.has_expired for each in parsed.records] == 2 * [not is_held]
         assert [vm.id for vm in parsed.vms if vm.maintenance] == is_held * ["app1"]
+
+
+@pytest.mark.parametrize("case", ["13caff92-migrate-killed"])
+@pytest.mark.parametrize("now", [1e9, 4e9], ids=["in force", "expired"])
+def test_dated_records_are_reverted(case: str, now: float) -> None:
+    cib = (SAMPLES / case / "cib.xml").read_bytes()
+    records = parse_cib(cib, clock=Clock(now)).records
+    edits = [*list_releases(records), constraint_commands.clear("web2")]
+    patch = Editor(cib, new_owner("run"), now).write(edits, records)
+    apply_patch(root := etree.fromstring(cib), patch.argv[-1])
+    assert not root.xpath("//resources//rule | //utilization | //nvpair[@name='maintenance']")
+    assert b"vmferry-" not in etree.tostring(root.find("configuration"))
 
 
 def test_protection_and_tuning_of_the_journal_are_taken_back_in_the_real_cib() -> None:

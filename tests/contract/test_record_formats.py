@@ -11,8 +11,8 @@ from support.pacemaker.records import CIB, after, begin_move, end_move, meaning
 EARLIER = sample("records/3b3cbee7")
 """What `begin_move` wrote in that release."""
 UNREADABLE = {
-    "later format": ('"vmferry-format" value="4"', '"vmferry-format" value="5"'),
-    "format is no number": ('"vmferry-format" value="4"', '"vmferry-format" value="x"'),
+    "later format": ('"vmferry-format" value="5"', '"vmferry-format" value="6"'),
+    "format is no number": ('"vmferry-format" value="5"', '"vmferry-format" value="x"'),
     "unknown key": ('"vmferry-prefers"', '"vmferry-hold-1"'),
     "unknown word": ("before=120s", "was=120s"),
     "word without a value": ("before=120s", "before=120s sticky"),

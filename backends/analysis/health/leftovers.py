@@ -54,9 +54,6 @@ def _list_costs(record: Record) -> Iterator[str]:
     if record.maintenance is not None:
         yield f"Pacemaker neither monitors nor restarts {name}{until}"
         return  # Nothing else has an effect meanwhile.
-    for each in record.settings:
-        if each not in record.in_force and each.operation is None:
-            yield f"setting {each.name} on {name} with crm_resource has no effect"
     if values.get("target-role") == "stopped":
         yield f"Pacemaker keeps {name} stopped{until}"
     if record.bans:

@@ -5,7 +5,7 @@ Its status section has the nodes and their operation history.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from functools import lru_cache
 
 from lxml import etree
@@ -21,6 +21,7 @@ from backends.model.shutdown import SHUTDOWN
 from backends.pacemaker.cib import end_dates
 
 _MONITORED_EVERY_MS = 10_000
+_PARAMETERS = "instance_attributes"
 _VM_AGENT = {"class": "ocf", "provider": "heartbeat", "type": "VirtualDomain"}
 
 
@@ -200,16 +201,37 @@ def _write_meta(state: State, resource: str) -> Iterator[str]:
     for set_id, pairs in further:
         if temporary.OPERATION not in pairs:
             yield _write_own_set(set_id, pairs)
+    held = [pairs for _, pairs in further if temporary.HOLDER in pairs]
+    yield from _write_holders(resource, held)
 
 
-def _write_own_set(set_id: str, pairs: Mapping[str, str]) -> str:
-    """Return a record, or a set with a temporary value."""
+def _write_holders(resource: str, sets: list[Mapping[str, str]]) -> Iterator[str]:
+    """Yield the holders of these sets' values, after the set into which pcs would write."""
+    marker = {end_dates.MARKER: "0"}
+    for number, pairs in enumerate(sets):
+        holder = pairs[temporary.HOLDER]
+        tag = "utilization" if "-utilization-" in holder else _PARAMETERS
+        if number == 0 and tag == "utilization":
+            yield _write_set(tag, f"{resource}-{tag}", marker)
+        rule = etree.tostring(end_dates.make_rule(holder, end_dates.NEVER), encoding="unicode")
+        values = temporary.list_values(pairs) | marker
+        written = [_write_pair(f"{holder}-{key}", key, value) for key, value in values.items()]
+        yield write_element(tag, {"id": holder, "score": end_dates.YIELDING}, [rule, *written])
+
+
+def _write_own_set(set_id: str, pairs: Mapping[str, str], tag: str = "meta_attributes") -> str:
+    """Return a record, a tuning, or a set with a temporary value."""
     written = []
     if (end := pairs.get(end_dates.END)) is not None:
         written.append(etree.tostring(end_dates.make_rule(set_id, end), encoding="unicode"))
+    holder = pairs.get(temporary.HOLDER)
     for key, value in temporary.list_values(pairs).items():
-        written.append(_write_pair(f"{set_id}-{key.removeprefix('vmferry-')}", key, value))
-    return write_element("meta_attributes", {"id": set_id, "score": "INFINITY"}, written)
+        if holder is not None and key != end_dates.MARKER:
+            written.append(write_element("nvpair", {"id-ref": f"{holder}-{key}"}))
+        else:
+            written.append(_write_pair(f"{set_id}-{key.removeprefix('vmferry-')}", key, value))
+    score = "INFINITY" if holder is None else end_dates.YIELDING
+    return write_element(tag, {"id": set_id, "score": score}, written)
 
 
 def list_meta_sets(state: State, name: str) -> dict[str, Mapping[str, str]]:
@@ -218,14 +240,19 @@ def list_meta_sets(state: State, name: str) -> dict[str, Mapping[str, str]]:
     meta = state.meta.get(name, {}) if guest is None else _list_meta(guest)
     if not further:
         return {f"{name}-meta": dict(meta)}
-    elsewhere = {
-        key for pairs in further.values() if temporary.EXPIRED not in pairs for key in pairs
-    }
-    sets: dict[str, Mapping[str, str]] = {f"{name}-meta": _without(meta, elsewhere)}
+    ordinary = dict(meta)
+    sets: dict[str, Mapping[str, str]] = {f"{name}-meta": ordinary}
     for set_id, pairs in further.items():
-        if temporary.EXPIRED not in pairs:
-            pairs = {k: meta.get(k, v) for k, v in pairs.items() if k in meta or k not in ACTED_ON}
-        sets[set_id] = pairs
+        if temporary.EXPIRED in pairs:
+            sets[set_id] = pairs
+        elif temporary.HOLDER in pairs:  # No tool overwrites its value, but each can override it.
+            sets[set_id] = pairs
+            for key in pairs.keys() & _OPPOSITES.keys():
+                if ordinary.setdefault(key, _OPPOSITES[key]) == pairs[key]:
+                    del ordinary[key]
+        else:
+            kept = (key for key in pairs if key in meta or key not in ACTED_ON)
+            sets[set_id] = {key: ordinary.pop(key, pairs[key]) for key in kept}
     return sets
 
 
@@ -246,10 +273,8 @@ def _list_meta(guest: Guest) -> dict[str, str]:
 
 ACTED_ON = ("maintenance", "target-role", "is-managed", "allow-migrate", SHUTDOWN)
 """The meta attributes that a patch may set, and that the state keeps."""
-
-
-def _without(pairs: Mapping[str, str], names: Collection[str]) -> dict[str, str]:
-    return {name: value for name, value in pairs.items() if name not in names}
+_OPPOSITES = {"maintenance": "false", "target-role": "Started"}
+"""What a colleague has set if a value with an end date has no effect."""
 
 
 def resource_element(state: State, name: str) -> etree._Element:
@@ -312,10 +337,8 @@ def _write_operations(state: State, guest: Guest) -> Iterator[str]:
         if on_fail is not None and name not in guest.blocks_by_set:
             words["on-fail"] = on_fail
         sets = [
-            _write_set("instance_attributes", f"{words['id']}-parameters", lasting),
-            _write_set(
-                "instance_attributes", f"vmferry-{guest.id}-tuning", tuning, score="INFINITY"
-            ),
+            _write_set(_PARAMETERS, f"{words['id']}-parameters", lasting),
+            _write_own_set(f"vmferry-{guest.id}-tuning", tuning, _PARAMETERS) if tuning else "",
         ]
         yield write_element("op", words, [*blocks, *sets])
 

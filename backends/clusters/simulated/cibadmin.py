@@ -12,6 +12,7 @@ from lxml import etree
 from backends.clusters.simulated import cib, domains, temporary
 from backends.clusters.simulated.state import Guest, Location, State
 from backends.model.cluster import ConstraintKind
+from backends.pacemaker.cib import end_dates
 from backends.pacemaker.config.nvpairs import score_of
 from backends.pacemaker.dates import parse_duration
 
@@ -131,8 +132,9 @@ def _read_pairs(sets: Iterable[etree._Element]) -> dict[str, str]:
 
 def _read_in_force(parent: etree._Element, now: float) -> dict[str, str]:
     """Return the meta attributes of a resource or an operation."""
-    sets = parent.iterfind("meta_attributes")
-    return _read_pairs(each for each in sets if not temporary.has_ended(each, now))
+    sets = (s for s in parent.iterfind("meta_attributes") if not temporary.has_ended(s, now))
+    by_score = sorted(sets, key=lambda each: score_of(each.get("score")) or 0)
+    return {name: value for s in by_score for name, value in end_dates.read_pairs(s).items()}
 
 
 def _change_element(element: etree._Element | None, change: Element) -> None:
@@ -297,9 +299,11 @@ def _set(guest: Guest, name: str, options: Element) -> list[Guest]:
         guest.migrate_to_timeout_s = timeout_s or guest.migrate_to_timeout_s
         guest.on_fail = options.get("on-fail", guest.on_fail)
         for parameters in options.iterfind("instance_attributes"):
-            pairs = {each.get("name", ""): each.get("value", "") for each in parameters}
+            pairs = {e.get("name", ""): e.get("value", "") for e in parameters.iterfind("nvpair")}
             if parameters.get("id", "").startswith("vmferry-"):
-                guest.tuning = guest.tuning | pairs
+                end = parameters.find("rule/date_expression")
+                until = {} if end is None else {end_dates.END: end.get("end", "")}
+                guest.tuning = guest.tuning | pairs | until
             else:
                 guest.migration_parameters = guest.migration_parameters | pairs
     # Pacemaker reads on-fail when it decides, so that it also applies to an earlier failure.

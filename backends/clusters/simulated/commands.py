@@ -21,7 +21,7 @@ from backends.clusters.simulated import (
     updates,
     virsh,
 )
-from backends.clusters.simulated.cib import ACTED_ON, write_location
+from backends.clusters.simulated.cib import ACTED_ON, list_meta_sets, write_location
 from backends.clusters.simulated.move_bans import list_new_bans
 from backends.clusters.simulated.op_history import delete_history
 from backends.clusters.simulated.probes import list_files
@@ -309,6 +309,8 @@ def _delete_parameter(state: State, guest: Guest, options: dict[str, str]) -> Co
 
 
 def _meta(state: State, guest: Guest, name: str, value: str | None) -> CommandResult:
+    if value is None:
+        value = temporary.read_in_force(state, guest.id, name)  # No tool finds it by its name.
     true = value is not None and value.lower() in _TRUE
     guest.inherited -= {name}
     if name == "maintenance":
@@ -506,7 +508,9 @@ def end_expired(state: State) -> None:
         version = state.version
         if (operation := pairs.get(temporary.OPERATION)) is not None:
             cibadmin.end_block(state.guests[name], operation)
-        _set_all_meta(state, name, dict.fromkeys(pairs.keys() & {*ACTED_ON}))
+        present = list_meta_sets(state, name)[f"{name}-meta"]
+        ended = (key for key in ACTED_ON if key in pairs and present.get(key) == pairs[key])
+        _set_all_meta(state, name, dict.fromkeys(ended))  # A colleague's value stays.
         state.version, state.unsettled = version, True
 
 

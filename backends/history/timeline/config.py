@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
+from copy import deepcopy
 
 from lxml import etree
 from msgspec import Struct
@@ -16,7 +17,7 @@ from backends.model.commands.constraint_commands import serialize_order_id
 from backends.model.event_kind import EventKind
 from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
-from backends.pacemaker.cib import records
+from backends.pacemaker.cib import end_dates, records
 from backends.pacemaker.cib.editor import without_temporary_settings
 from backends.pacemaker.cib.locations import is_cli_constraint
 from backends.pacemaker.cib.parser import VMResource
@@ -370,6 +371,7 @@ def _values(parent: etree._Element | None) -> dict[str, str]:
 def _settings(top: etree._Element) -> dict[_Setting, str]:
     """Return all settings of a resource and of those inside it, with their values."""
     found: dict[_Setting, str] = {}
+    end_dates.remove_holders(top := deepcopy(top))
     for pair in top.iter("nvpair"):
         owner = next(pair.iterancestors(*_OWNERS), top)
         kind = next((_KINDS[e.tag] for e in pair.iterancestors(*_KINDS)), "setting")

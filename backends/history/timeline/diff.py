@@ -24,6 +24,7 @@ from backends.model.cluster import LOST, NodeState
 from backends.model.event_kind import EventKind
 from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
+from backends.pacemaker.cib.end_dates import NEVER
 from backends.pacemaker.xml import parse
 
 ITSELF = frozenset({"crmd", "pacemaker-controld", "attrd", "pacemaker-attrd", "pacemaker-fenced"})
@@ -271,7 +272,7 @@ def _rules(each: TransitionInput) -> Iterator[str]:
     if _DATE in each.configuration:
         for date in parse(each.configuration, "a recorded input").iter("date_expression"):
             rule = next(date.iterancestors("rule"), None)
-            if rule is not None:
+            if rule is not None and date.get("end") != NEVER:
                 name = rule.get("id") or rule.get("id-ref")
                 yield f"the result of the rule {name} changed at this time"
     if failures_expire(each):

@@ -1,7 +1,8 @@
 """Chooses the end dates of an operation's temporary settings, and removes those that have passed.
 Pure.
 
-All its settings have the same date, so that none outlasts another which it relies on.
+All its settings have the same date, so that none outlasts another which it relies on. Nothing
+relies on tuning, which has a date of its own.
 """
 
 from __future__ import annotations
@@ -14,13 +15,14 @@ from lxml import etree
 from backends.model.record import (
     MAINTENANCE,
     ON_FAIL,
+    PARAMETERS,
     RENEWED_WITHIN_S,
     Record,
     Setting,
     format_date,
 )
 from backends.model.replace import replace
-from backends.pacemaker.cib import records, values
+from backends.pacemaker.cib import end_dates, records, values
 from backends.pacemaker.cib.locations import expiry_of
 from backends.pacemaker.cib.move_bans import list_move_bans, renew_move_bans
 from backends.pacemaker.cib.shared import SharedCib
@@ -47,8 +49,11 @@ def drop_expired(resource: etree._Element, now: float) -> None:
         return
     for record in records.records_of(resource):
         expired = [each for each in record.settings if each.until and each.until <= today]
-        for setting in expired:
-            values.restore(resource, setting)
+        for each in expired:
+            # pcs and crmsh may have given its operation another id, or replaced it.
+            setting = records.follow_ids(resource, each) if each.operation else each
+            if values.read_value(resource, setting) is not None:
+                values.restore(resource, setting)
         if expired:
             rest = tuple(each for each in record.settings if each not in expired)
             records.store(resource, replace(record, settings=rest))
@@ -76,6 +81,7 @@ def update_dates(
     postponed = _postpone(root, open_resource, own, blocks, now, migrating)
     others = {name for r in own for name in (r.resource, r.cause)} - {vm for vm, _ in blocks}
     _date_blocks(root, open_resource, others, now)
+    _date_tuning(root, open_resource, own, now, migrating)
     return postponed
 
 
@@ -147,6 +153,26 @@ def _date_blocks(
             has_expired = setting.until is not None and setting.until <= format_date(now)
             if setting.place and setting.until != until and not has_expired:
                 values.set_end(open_resource(record.resource), setting, until)
+
+
+def _date_tuning(
+    root: etree._Element,
+    open_resource: Opener,
+    own: Sequence[Record],
+    now: float,
+    migrating: Collection[str],
+) -> None:
+    """Let the tuning of these migrations end after them, so that no later one gets options which
+    were not chosen for it. Its end disturbs no migration, so it needs no renewal."""
+    tuned = [(r.resource, s) for r in own for s in r.settings if s.name == PARAMETERS]
+    if not (tuned := [(vm, setting) for vm, setting in tuned if vm in migrating]):
+        return
+    until = format_date(now + sum(_read_limits(root, migrating).values()) + 2 * RENEWED_WITHIN_S)
+    for vm, setting in tuned:
+        operation = records.find_operation(open_resource(vm), setting.operation)
+        for nvset in () if operation is None else operation.iterfind("instance_attributes"):
+            if nvset.get("id") == setting.value and end_dates.read_end(nvset) is None:
+                end_dates.set_end(nvset, until)
 
 
 def _is_own_hold(record: Record) -> bool:

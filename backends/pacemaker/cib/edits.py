@@ -421,7 +421,8 @@ def _quoted(text: str) -> str:
 
 
 def _delete_meta(cib: etree._Element, vm: str, name: str) -> None:
-    for meta in _resource(cib, vm).iterfind("meta_attributes"):
+    records.tidy(resource := _resource(cib, vm), [name])
+    for meta in resource.iterfind("meta_attributes"):
         for pair in meta.findall("nvpair"):
             if pair.get("name") == name:
                 meta.remove(pair)

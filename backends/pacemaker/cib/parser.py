@@ -269,13 +269,13 @@ def _read_vms(
     """VMs whose XML and surroundings have not changed are taken from `before`."""
     tops = configured.root.findall("configuration/resources/*")
     texts = [_text(top) for top in tops]
-    around = None if any(map(_refers, texts)) else _shared_digest(configured.root)
+    around = _shared_digest(configured.root)
     known = before.vms if before is not None and before.around == around else {}
     read: dict[bytes, tuple[VMResource, ...]] = {}
     found: list[VMResource] = []
     for top, text in zip(tops, texts, strict=True):
         digest = blake2b(text, digest_size=16).digest()
-        vms = known.get(digest)
+        vms = None if _refers(text) else known.get(digest)
         read[digest] = tuple(_vms(configured, agents, top)) if vms is None else vms
         found += read[digest]
     return tuple(found), VMCache(around, read) if around is not None else None

@@ -37,14 +37,14 @@ def read_value(resource: etree._Element, setting: Setting) -> str | None:
         return None
     assert parent is not None
     if setting.is_apart:
-        pair = end_dates.find_pair(parent, setting.name)
-    elif setting.operation is None:
+        nvset = end_dates.find_set(parent, setting.name)
+        return None if nvset is None else end_dates.read_pairs(nvset)[setting.name]
+    if setting.operation is None:
         pair = _find_pair(resource, setting.name)
-    elif setting.name == PARAMETERS:
+        return None if pair is None else pair.get("value")
+    if setting.name == PARAMETERS:
         return setting.value if any(each.get("id") == setting.value for each in parent) else None
-    else:
-        return read_options(parent) if setting.name == CREATED else parent.get(setting.name)
-    return None if pair is None else pair.get("value")
+    return read_options(parent) if setting.name == CREATED else parent.get(setting.name)
 
 
 def write_value(
@@ -67,18 +67,31 @@ def write_value(
 
 
 def write_apart(resource: etree._Element, setting: Setting, run: str) -> None:
-    """Write a temporary value in a set of its own, in place of the usual one. An operation's
-    attribute would override it, and `crm_resource` refuses to choose between two sets."""
+    """Write a temporary value in a set of its own, in place of the usual one, which would
+    override it."""
     write_value(resource, setting, None)
     name = f"{records.PREFIX}{setting.operation or resource.get('id')}-{run}-set-{setting.name}"
     nvset = end_dates.make_set(name, setting.name, setting.value, run, setting.until)
+    if setting.operation is None and not _has_rival(resource, setting.name):
+        nvset.set("score", end_dates.YIELDING)
     _find_parent(resource, setting).append(nvset)
+    if setting.operation is None:  # No tool looks for an operation's option in its sets.
+        end_dates.move_to_holder(resource, nvset.findall("nvpair")[0])
+
+
+def _has_rival(resource: etree._Element, name: str) -> bool:
+    """Whether a further set of the resource or its template may have this meta attribute."""
+    templates = resource.getroottree().iterfind("configuration/resources/template")
+    parents = (resource, *(t for t in templates if t.get("id") == resource.get("template")))
+    sets = (s for each in parents for s in each.iterfind("meta_attributes"))
+    others = (each for s in sets if not end_dates.is_marked(s) for each in s.iter("*"))
+    return any(each.get("name") == name or "id-ref" in each.attrib for each in others)
 
 
 def set_end(resource: etree._Element, setting: Setting, until: str | None) -> None:
     """Change the end date of a value that has a set of its own."""
-    if (pair := end_dates.find_pair(_find_parent(resource, setting), setting.name)) is not None:
-        end_dates.set_end(next(pair.iterancestors()), until)
+    if (nvset := end_dates.find_set(_find_parent(resource, setting), setting.name)) is not None:
+        end_dates.set_end(nvset, until)
 
 
 def restore(resource: etree._Element, setting: Setting) -> None:
@@ -95,8 +108,8 @@ def restore(resource: etree._Element, setting: Setting) -> None:
             _remove(operation)
     elif setting.is_apart:
         parent = _find_parent(resource, setting)
-        if (pair := end_dates.find_pair(parent, setting.name)) is not None:
-            parent.remove(next(pair.iterancestors()))
+        if (nvset := end_dates.find_set(parent, setting.name)) is not None:
+            end_dates.remove_set(parent, nvset)
         if read_value(resource, as_usual(setting)) is None:  # Otherwise a colleague has set it.
             write_value(resource, setting, setting.before)
     else:

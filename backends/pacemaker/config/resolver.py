@@ -263,6 +263,7 @@ class Primitive:
     def utilization(self) -> Values:
         into = PossibleValues()
         unpack(into, self.whole, "utilization", self.source, self.configured.situation())
+        into.put("vmferry-temporary", "#default")  # It is only a marker; see `cib/end_dates.py`.
         return into.values
 
     def operation(self, name: str) -> Values:

@@ -19,6 +19,7 @@ from lxml import etree
 from msgspec import Struct
 
 from backends.pacemaker.cib.activity import Activity, activities
+from backends.pacemaker.cib.end_dates import remove_holders
 from backends.pacemaker.config.nvpairs import INFINITY, Values, score_of
 from backends.pacemaker.config.resolver import Primitive, ResolvedConfig
 from backends.pacemaker.config.rules import Situation, holds
@@ -53,6 +54,7 @@ class _Uncertain(Exception):
 def excerpt(root: etree._Element, vms: Collection[str], nodes: Collection[str]) -> Excerpt | None:
     """The part of the CIB that decides moves of these VMs to any of these nodes; `None` if that is
     the whole CIB. Changes `root`."""
+    remove_holders(root)  # Any reference would rule the excerpt out.
     try:
         cluster = _Cluster(root, frozenset(vms))
         recovering = frozenset(filter(cluster.is_recovering, cluster.primitives))

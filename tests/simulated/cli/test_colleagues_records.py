@@ -14,7 +14,7 @@ from support.operations.scene import HookedWriter
 from support.workflow_helpers import written
 
 OWNER = {"vmferry-run": "3fa9c2d1", "vmferry-by": "anna@jump1", "vmferry-since": "yesterday"}
-LATER = {"vmferry-format": "5", "vmferry-set-1": "on-fail=block op=web1-migrate_to"}
+LATER = {"vmferry-format": "6", "vmferry-set-1": "on-fail=block op=web1-migrate_to"}
 DAMAGED = {"vmferry-set-1": "priority=100"}
 
 
@@ -47,7 +47,7 @@ def test_monitoring_sees_an_unreadable_record(vmferry):
     ended = vmferry("check", "--quick", on=with_record(LATER))
     assert ended.code == 1 and "a newer version of vmferry" in ended.out
     [record] = json.loads(vmferry("status", "--json", on=with_record(LATER)).out)["records"]
-    assert "format 5" in record["unreadable"]
+    assert "format 6" in record["unreadable"]
 
 
 def test_move_leaves_an_unreadable_record_as_it_is(vmferry):

@@ -23,7 +23,7 @@ CIB = cib(
 """`bare` is held too. It has no meta attributes, so the record is its first set."""
 
 
-def begin_move(text: bytes, run: str = "3fa9c2d1") -> Command:
+def begin_move(text: bytes, run: str = "3fa9c2d1", now: float | None = None) -> Command:
     """Return the write that moves a VM with every kind of safeguard."""
     own = next(each.settings for each in parse_cib(text).vms if each.id == "moving")
     tuning = {"migrate_options": "--auto-converge"}
@@ -37,7 +37,7 @@ def begin_move(text: bytes, run: str = "3fa9c2d1") -> Command:
         resource_commands.hold("held", "moving"),
         resource_commands.hold("bare", "moving"),
     )
-    return Editor(text, new_owner(run)).write(edits)
+    return Editor(text, new_owner(run), now).write(edits)
 
 
 def end_move(text: bytes) -> Command | None:

@@ -28,13 +28,21 @@ ARRIVED = {
     "alpha": [op("db", "migrate_to", 3, **TRIP), op("db", "stop", 4)],
     "bravo": [op("db", "migrate_from", 2, **TRIP)],
 }
+COPYING = {
+    "alpha": [op("db", "start", 2), op("db", "migrate_to", -1, rc=193, status=-1, **TRIP)],
+    "bravo": [absent("db")],
+}
+COPIED = {
+    "alpha": [op("db", "start", 2), op("db", "migrate_to", 3, **TRIP)],
+    "bravo": [absent("db")],
+}
 FAILED = {
     "alpha": [op("db", "start", 2), op("db", "migrate_to", 3, rc=1, **TRIP)],
     "bravo": [absent("db")],
 }
 
 
-def leave(path, db, *, has_dependent=True):
+def leave(path, db, *, has_dependent=True, tuning=None):
     """Write the CIB that a move of db to bravo leaves if vmferry is killed."""
     status = (
         history(1, "alpha", db=db["alpha"], app=[absent("app")]),
@@ -51,7 +59,12 @@ def leave(path, db, *, has_dependent=True):
     edits = [
         constraint_commands.moves({"db": "bravo"}),
         op_commands.override_migration(
-            "db", own.migrate_to, own.migrate_from, block=True, timeout_s=None, parameters={}
+            "db",
+            own.migrate_to,
+            own.migrate_from,
+            block=True,
+            timeout_s=None,
+            parameters=tuning or {},
         ),
     ]
     edits += [resource_commands.hold("app", "db")] if has_dependent else []
@@ -86,6 +99,22 @@ def test_a_blocked_vm_is_recovered_when_the_hold_of_its_dependent_ends(tmp_path)
 
 def test_a_blocked_vm_without_dependents_keeps_running(tmp_path):
     assert decide(leave(tmp_path / "cib.xml", FAILED, has_dependent=False), AFTER) == []
+
+
+@pytest.mark.parametrize("db", [COPYING, COPIED, ARRIVED, FAILED])
+def test_the_end_of_tuning_disturbs_no_migration(tmp_path, db):
+    tuning = {"migrate_options": "--auto-converge", "migrateuri": "tcp://bravo"}
+    path = leave(tmp_path / "cib.xml", db, has_dependent=False, tuning=tuning)
+    assert decide(path, BEFORE) == decide(path, format_date(NOW + 1e6))
+
+
+def test_a_later_migration_gets_no_leftover_tuning(tmp_path):
+    resting = {"alpha": [op("db", "start", 2)], "bravo": [absent("db")]}
+    tuning = {"migrate_options": "--auto-converge"}
+    path = leave(tmp_path / "cib.xml", resting, has_dependent=False, tuning=tuning)
+    for at, is_tuned in ((BEFORE, True), (format_date(NOW + 1e6), False)):
+        assert decide(path, at, "--save-graph", tmp_path / "graph") == [("Migrate", "db")]
+        assert ("--auto-converge" in (tmp_path / "graph").read_text()) is is_tuned
 
 
 @pytest.mark.parametrize("has_dependent", [True, False])

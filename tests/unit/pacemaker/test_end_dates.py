@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-import re
-
 import pytest
+from lxml import etree
 
 from backends.model.commands import edit_marks, op_commands, resource_commands
 from backends.model.record import format_date
 from backends.operations.sending.marks import new_owner
 from backends.pacemaker.cib.editor import Editor
 from backends.pacemaker.cib.parser import parse_cib
+from backends.pacemaker.config.resolver import ResolvedConfig
 from backends.pacemaker.dates import Clock
 from support.pacemaker.cibs import cib, vm
 from support.pacemaker.records import CIB, LIVE, MIGRATE_TO, after, begin_move, end_move, meaning
@@ -36,7 +36,7 @@ def read(text, at=NOW):
 
 
 def list_ends(text):
-    return re.findall(r'operation="lt" end="([^"]*)"', text.decode())
+    return [*map(str, etree.fromstring(text).xpath("//meta_attributes/rule/*/@end"))]
 
 
 def test_the_usual_move_has_no_date():
@@ -99,9 +99,54 @@ def test_the_sites_own_value_makes_room_and_comes_back(name, before, value):
     site = cib(vm("moving", {**LIVE, name: before}, MIGRATE_TO.format("op")))
     edit = resource_commands.set_meta("moving", name, value)
     text = write(site, edit_marks.for_now(edit, "moving", expires=True))
-    assert text.count(f'name="{name}"'.encode()) == len(list_ends(text)) == 1  # for crm_resource
+    assert text.count(f'name="{name}"'.encode()) == len(list_ends(text)) == 1
     swept = after(text, Editor(text, new_owner("next"), NOW + 1e6).remove_expired())
     assert meaning(swept) == meaning(site)
+
+
+def test_a_holder_is_no_utilization_and_no_setting():
+    text = write(CIB, HOLD)
+    held = next(p for p in ResolvedConfig(etree.fromstring(text)).primitives() if p.id == "held")
+    assert not held.utilization()
+    assert meaning(write(text, resource_commands.release("held", None))) == meaning(CIB)
+
+
+@pytest.mark.parametrize("rival", ["template", "second set"])
+def test_a_date_outranks_a_value_that_cannot_make_room(rival):
+    started = '<meta_attributes id="{0}"><nvpair id="{0}-role" name="target-role" value="Started"/>'
+    one, two = (started.format(name) + "</meta_attributes>" for name in ("one", "two"))
+    agent = 'class="ocf" provider="heartbeat" type="VirtualDomain"'
+    site = cib(
+        f'<template id="t" {agent}>{one}</template><primitive id="moving" template="t"/>'
+        if rival == "template"
+        else f'<primitive id="moving" {agent}>{one}{two}</primitive>'
+    )
+    stop = resource_commands.set_meta("moving", "target-role", "Stopped")
+    text = write(site, edit_marks.for_now(stop, "moving", expires=True))
+    for each in (text, write(text, resource_commands.hold("moving", "moving"))):
+        [moving] = ResolvedConfig(etree.fromstring(each), Clock(NOW)).primitives()
+        assert moving.meta()["target-role"] == "Stopped"
+
+
+def test_a_command_that_deletes_a_dated_value_finds_it():
+    command = resource_commands.delete_meta("held", "maintenance")
+    text = write(write(CIB, HOLD), run="colleague", followed_by=[command])
+    assert etree.fromstring(text).xpath("//meta_attributes/nvpair[@name='maintenance']")
+    assert not read(after(write(CIB, HOLD), command))["held"].maintenance
+
+
+def test_tuning_ends_after_its_migration_and_is_not_revived():
+    own = read(CIB)["moving"].settings
+    tuning = {"migrate_options": "--auto-converge"}
+    tune = op_commands.override_migration(
+        "moving", own.migrate_to, own.migrate_from, block=True, timeout_s=600, parameters=tuning
+    )
+    text = write(CIB, tune)
+    taken_over = write(text, protect(text), at=NOW + 5000, run="colleague")
+    for each in (text, taken_over):
+        ends = etree.fromstring(each).xpath("//op/instance_attributes/rule/*/@end")
+        assert ends == [format_date(NOW + 780)]
+    assert read(text, NOW + 1e6)["moving"].migrate_to_on_fail == "block"
 
 
 def test_a_value_that_would_be_missed_gets_no_date():
