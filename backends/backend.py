@@ -350,8 +350,17 @@ class Backend(ABC):
         return cluster
 
     def read_clock(self) -> float:
-        """Return the time by the cluster's clock, in epoch seconds."""
+        """Return the time by the DC's clock, in epoch seconds. It decides what has expired."""
         return self.cluster.taken_at
+
+    def read_lead_s(self) -> float:
+        """Return how far the clock of any member may be ahead of the DC's. An end date has to allow
+        for that, since the member can become DC."""
+        return 0.0
+
+    async def compare_clocks(self) -> None:
+        """Bring `read_clock` and `read_lead_s` up to date."""
+        return
 
     def limit_s(self, usual_s: float) -> float:
         """A time limit for this cluster: longer than usual if a node is slow."""

@@ -15,6 +15,7 @@ from backends.analysis.constraints import ids_kept_by_moves
 from backends.analysis.preconditions import why_unsupported
 from backends.backend import Backend, Console
 from backends.clusters.hypervisor.watcher import Watcher, load_client
+from backends.clusters.live.clocks import Clocks
 from backends.clusters.live.config_files import search_configs
 from backends.clusters.live.fetch import fetch_saved_state, load_parser
 from backends.clusters.live.merge import MergeCache, Progress, affected_nodes, merge
@@ -56,6 +57,10 @@ NAMES_WITHIN_S = 12.0
 """Enough for a mount that hangs on the queried node, and then for the other nodes' answers."""
 _WHILE_STOPPED_S = 2.0
 """The same while Pacemaker runs nowhere, when some nodes are usually off."""
+CLOCKS_EVERY_S = 20.0
+"""How often the members' clocks are compared while a setting has an end date."""
+_CLOCKS_VALID_S = 600.0
+"""Otherwise a write compares them again after this long."""
 _BOOT_ID = "/proc/sys/kernel/random/boot_id"
 _GONE_S = 0.1
 """A one-off query closes the backend within this time after its answer."""
@@ -113,6 +118,7 @@ class LiveBackend(Backend):
         self._signs = Signs(
             self._pacemaker_watcher.active_host, self._host_pool.host, self._publish
         )
+        self._clocks = Clocks(self._host_pool.host)
         self._watchers: dict[str, Watcher] = {}
         self._wants_events = False
         vars(self).pop("_questions", None)  # it has the pool of an earlier attempt
@@ -149,7 +155,32 @@ class LiveBackend(Backend):
         return self._host_pool.list_missing_lines()
 
     def read_clock(self) -> float:
-        return time.time() + self._pacemaker_watcher.reading.ahead_s
+        return time.time() + self._clocks.find_dc(self._pacemaker_watcher.reading)
+
+    def read_lead_s(self) -> float:
+        reading = self._pacemaker_watcher.reading
+        return self._clocks.find_furthest(reading) - self._clocks.find_dc(reading)
+
+    async def compare_clocks(self) -> None:
+        await self._clocks.compare(self._pacemaker_watcher.reading, _CLOCKS_VALID_S)
+
+    async def _follow_clocks(self) -> None:
+        while True:
+            await asyncio.sleep(CLOCKS_EVERY_S / 4)
+            await self._read_by_clock_of_dc()
+
+    async def _read_by_clock_of_dc(self) -> None:
+        """Query the DC itself if the queried node's clock differs from it, since crm_mon and
+        crm_simulate evaluate end dates by the clock of the node on which they run."""
+        watcher = self._pacemaker_watcher
+        if self._silence or not any(each.until for each in watcher.reading.cluster.records):
+            return
+        await self._clocks.compare(watcher.reading, CLOCKS_EVERY_S)
+        if self._signs.is_giving:
+            return  # A heartbeat that stayed on a node with a fast clock would hide the new ones.
+        if self._clocks.misleads(watcher.reading) and (dc := watcher.reading.cluster.dc):
+            with suppress(VmferryError):
+                await watcher.switch_to(self._host_pool.host(dc))
 
     async def show_life(self, run: str, *, is_running: bool) -> None:
         await self._signs.give(run, is_running=is_running)
@@ -162,8 +193,9 @@ class LiveBackend(Backend):
             await self._disconnect()
             self._connect()  # so that the next attempt starts afresh
             raise
+        await self._read_by_clock_of_dc()
         listeners = (self._listen(), self._listen_to_libvirt(), self._signs.follow())
-        self._tasks += map(asyncio.create_task, listeners)
+        self._tasks += map(asyncio.create_task, (*listeners, self._follow_clocks()))
 
     async def _read_first_state(self) -> None:
         watcher = self._pacemaker_watcher

@@ -61,6 +61,11 @@ class Signs:
         self._last_seen: dict[str, tuple[str, float]] = {}
         """By operation, the node that had its last fresh heartbeat, and when that was read."""
 
+    @property
+    def is_giving(self) -> bool:
+        """Whether an operation of this vmferry is running."""
+        return bool(self._own)
+
     async def give(self, run: str, *, is_running: bool) -> None:
         is_new = run not in self._own
         self._own[run] = Life.RUNNING

@@ -231,6 +231,13 @@ class PacemakerWatcher:
                 self._has_host.clear()
         return await self._accept(host, reading)
 
+    async def switch_to(self, host: Host) -> None:
+        """Query this node from now on, if it has quorum. Raises what `fetch_state` raises."""
+        reading = await self._read(host)
+        if reading.cluster.quorum and self._host is not None:
+            self._publish(host, reading)
+            self._changed.set()  # The watch on the old node ends with its next read.
+
     async def catch_up(self) -> None:
         """Read at once, unless the node confirms that the CIB still has the version of the last
         state. Raises what `read_now` raises."""

@@ -45,7 +45,7 @@ async def tend_dates(run: Run) -> None:
             try:
                 if time.monotonic() - found_at > _PROBED_WITHIN_S:
                     await _undate(run, lost)
-                elif _is_due(cluster, own, run.backend.read_clock()):
+                elif _is_due(cluster, own, run.backend.read_clock(), run.backend.read_lead_s()):
                     await run.during_copy(lambda _: (), Stage.GUARDING)  # Each write renews.
             except VmferryError as error:
                 logging.warning(
@@ -115,7 +115,7 @@ def _list_lost(cluster: Cluster, records: Sequence[Record]) -> list[Record]:
     return [] if lost and any(node.unclean for node in cluster.nodes) else lost
 
 
-def _is_due(cluster: Cluster, records: Sequence[Record], now: float) -> bool:
+def _is_due(cluster: Cluster, records: Sequence[Record], now: float, lead_s: float) -> bool:
     """Return whether the end date has to be moved on now. A block follows the holds of its VM's
     dependents, if there are any."""
     followed = {r.cause for r in cluster.records if r.maintenance and r.cause != r.resource}
@@ -130,4 +130,4 @@ def _is_due(cluster: Cluster, records: Sequence[Record], now: float) -> bool:
     if end is None or cluster.stale_pacemaker() is not None:
         return False
     within_s = _URGENT_WITHIN_S if has_fragile_copy(cluster) else RENEWED_WITHIN_S
-    return end < format_date(now + within_s)
+    return end < format_date(now + lead_s + within_s)

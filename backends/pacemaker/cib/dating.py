@@ -66,10 +66,16 @@ def drop_expired_bans(root: etree._Element, now: float) -> None:
 
 
 def update_dates(
-    root: etree._Element, open_resource: Opener, run: str, now: float, migrating: Collection[str]
+    root: etree._Element,
+    open_resource: Opener,
+    run: str,
+    now: float,
+    migrating: Collection[str],
+    lead_s: float = 0.0,
 ) -> list[str]:
     """Bring the end dates of this run's settings in line with each other and with its work, and
-    return in words what has been postponed. `migrating`: the VMs that the write sets in motion."""
+    return in words what has been postponed. `migrating`: the VMs that the write sets in motion.
+    `now` is by the DC's clock, and `lead_s` how far that of another member is ahead of it."""
     own = [each for each in records.read_records(root) if each.run == run]
     guarded = {r.resource for r in own if _is_own_hold(r) and not _list_dated([r], now)}
     for record in own:
@@ -78,10 +84,10 @@ def update_dates(
             records.tidy(open_resource(record.resource), undated=[MAINTENANCE])
     own = [each for each in records.read_records(root) if each.run == run]
     blocks = _list_lone_blocks(root, own, now)
-    postponed = _postpone(root, open_resource, own, blocks, now, migrating)
+    postponed = _postpone(root, open_resource, own, blocks, now, migrating, lead_s)
     others = {name for r in own for name in (r.resource, r.cause)} - {vm for vm, _ in blocks}
     _date_blocks(root, open_resource, others, now)
-    _date_tuning(root, open_resource, own, now, migrating)
+    _date_tuning(root, open_resource, own, now + lead_s, migrating)
     return postponed
 
 
@@ -114,6 +120,7 @@ def _postpone(
     blocks: Sequence[tuple[str, Setting]],
     now: float,
     migrating: Collection[str],
+    lead_s: float,
 ) -> list[str]:
     """Move the date on if it is near, or would come before these migrations have ended."""
     dated = [*_list_dated(own, now), *blocks]
@@ -129,10 +136,11 @@ def _postpone(
     limits = _read_limits(root, causes | {vm for vm, _ in blocks})
     work_s = sum(limit for name, limit in limits.items() if name not in at_rest)
     work_s += max((limit for name, limit in limits.items() if name in at_rest), default=0)
-    least = format_date(now + work_s + RENEWED_WITHIN_S)
-    if min(ends) >= (least if migrating else format_date(now + RENEWED_WITHIN_S)):
+    soon = now + lead_s + RENEWED_WITHIN_S
+    least = format_date(soon + work_s)
+    if min(ends) >= (least if migrating else format_date(soon)):
         return []
-    until = max(ends) if max(ends) >= least else format_date(now + work_s + 2 * RENEWED_WITHIN_S)
+    until = max(ends) if max(ends) >= least else format_date(soon + work_s + RENEWED_WITHIN_S)
     for name, setting in dated:
         if setting.until != until:
             values.set_end(open_resource(name), setting, until)

@@ -12,7 +12,7 @@ from backends.doctor.checks.network.hosts import further_probes, judge, probes, 
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import HOSTNAME
 from backends.model.findings import ProbeResult, State
-from backends.model.impact import Effect
+from backends.model.impact import AT_RISK, HARMLESS, Effect
 from backends.model.replace import replace
 from support.doctor.cases import Text, found, lines, make, only, resource, vm
 
@@ -160,6 +160,12 @@ def test_clocks_that_differ_are_a_warning() -> None:
     finding = only(judge, context, "clock")
     assert (finding.state, finding.node) == (State.WARNING, "alpha")
     assert "bravo is behind alpha by 60 s" in finding.seen
+
+
+@pytest.mark.parametrize(("clock", "impact"), [("1060.1\n", HARMLESS), ("1200.1\n", AT_RISK)])
+def test_a_difference_that_delays_an_end_date_by_minutes_is_a_risk(clock, impact) -> None:
+    context = pair(answers("alpha", clock=clock), answers("bravo"))
+    assert only(judge, context, "clock").impact == impact
 
 
 def test_a_slow_answer_is_no_difference_of_clocks() -> None:

@@ -37,7 +37,14 @@ from backends.model.findings import (
     State,
     Topic,
 )
-from backends.model.impact import HARMLESS, MIGRATION_FAILS, MIGRATION_RISKY, MIGRATION_UNKNOWN
+from backends.model.impact import (
+    AT_RISK,
+    HARMLESS,
+    MIGRATION_FAILS,
+    MIGRATION_RISKY,
+    MIGRATION_UNKNOWN,
+)
+from backends.model.record import RENEWED_WITHIN_S
 
 TOLERATED_S = 2.0
 """With a larger difference, the histories and logs of the nodes cannot be merged."""
@@ -301,21 +308,26 @@ def _judge_clocks(context: CheckContext) -> Iterator[Finding]:
         late = [other for other, by_s in behind.items() if by_s > TOLERATED_S]
         if late:
             good = False
+            why = (
+                "times in logs and failures cannot be compared, and constraints expire too early "
+                "or too late"
+            )
+            if is_large := max(behind.values()) > RENEWED_WITHIN_S:
+                why += ". If vmferry is killed, a VM can stay without failover that much longer"
             yield Finding(
                 Topic.NAMES,
                 "clock",
                 State.WARNING,
                 f"{', '.join(late)} {'are' if len(late) > 1 else 'is'} behind {node} by "
                 f"{max(behind.values()):.0f} s or more",
-                "times in logs and failures cannot be compared, and constraints expire too early "
-                "or too late",
+                why,
                 node,
                 fixes=(
                     Fix(("timedatectl    # on each node; continue only where NTP is inactive",)),
                     Fix(("# the clock may jump, which ends timed constraints early or late",)),
                     *unit_fixes("enable --now", CHRONY_UNIT),
                 ),
-                impact=HARMLESS,
+                impact=AT_RISK if is_large else HARMLESS,
             )
     if good and len(ahead) > 1:
         yield Finding(Topic.NAMES, "clock", State.OK, f"{len(ahead)} clocks agree")
