@@ -12,7 +12,8 @@ from lab.node import Node
 from lab.pace import held, hurried
 from lab.system import call
 from support.engine.acting import foreign_move, modify
-from support.engine.copies import is_copying, without_trace
+from support.engine.aftermath import in_maintenance
+from support.engine.copies import is_copying, order_after, without_trace
 from support.engine.fixtures import aftermath, operator
 from support.install.main_job import migrate_with_progress
 from support.paths import ROOT
@@ -92,6 +93,26 @@ def test_a_member_of_haclient_and_libvirt_aborts_a_copy(settled_lab, operator, m
         lab.wait(lambda: is_copying(lab, "web1"), PATIENCE_S, "the copy")
         operator.run("abort", "web1", "--yes", *member).expect(0)
     assert lab.where("web1") == "alpha"
+
+
+@pytest.mark.variant
+def test_a_hold_needs_no_permission_beyond_its_resource(settled_lab, operator, member, aftermath):
+    lab = settled_lab
+    vms = "".join(
+        f'<acl_permission id="may-{vm}" kind="write" reference="{vm}"/>' for vm in ("web2", "app1")
+    )
+    modify(lab, MAY_MOVE.replace("</acl_role>", f"{vms}</acl_role>"))
+    modify(lab, order_after("web2", "app1"))
+    lab.cluster.ask("crm_attribute", "--name", "enable-acl", "--update", "true")
+    with (
+        without_trace(lab, aftermath),
+        operator.running("migrate", "web2", "bravo", "--yes", *member) as move,
+    ):
+        with held(lab, "web2"):
+            move.until(lambda: is_copying(lab, "web2"), "the copy")
+            assert in_maintenance(lab) and lab.cib().find(".//nvpair[@id-ref]") is not None
+        with hurried(lab):
+            move.end().expect(0)
 
 
 def test_a_login_that_may_only_write_constraints_moves_a_vm(

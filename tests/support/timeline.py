@@ -22,6 +22,7 @@ _KINDS = {
     "meminfo": "memory",
     "sh -s": "probes",
     "cibadmin --patch": "patch",
+    "date +%s": "clock",
 }
 NO_COMMANDS = ("login", "libvirt")
 

@@ -85,9 +85,16 @@ _CIBADMIN_OPTIONS = (
 
 
 def execute(
-    state: State, argv: Sequence[str], node: str | None = None, user: str = "root", stdin: str = ""
+    state: State,
+    argv: Sequence[str],
+    node: str | None = None,
+    user: str | None = None,
+    stdin: str = "",
 ) -> CommandResult:
-    """Run a command as if this user had typed it on this node (`None`: on any node)."""
+    """Run a command as if this user had typed it on this node (`None`: on any node). Without a
+    user it is a prediction, which includes the patch that vmferry sends before the command."""
+    if user is None and "--delete-parameter" in argv:
+        temporary.drop(state, argv[2], argv[-1])
     if tuple(argv[:3]) == ("sh", "-c", CREATE_FILE) and node is not None:
         return _create_file(state.hosts[node], argv[4], stdin)
     if tuple(argv[:3]) == ("sh", "-c", REPLACE_FILE) and node is not None:
@@ -107,7 +114,7 @@ def execute(
     finally:
         if state.version.epoch != epoch:
             remote_nodes.follow_connections(state)
-            state.author = Author(user, argv[0], node or state.dc or "")
+            state.author = Author(user or "root", argv[0], node or state.dc or "")
             state.version = replace(state.version, author=state.author)
 
 

@@ -52,6 +52,14 @@ def read_in_force(state: State, resource: str, name: str) -> str | None:
     return next((each[name] for each in sets if name in each and EXPIRED not in each), None)
 
 
+def drop(state: State, resource: str, name: str) -> None:
+    """Remove the set of a value that stands in a holder."""
+    if read_in_force(state, resource, name) is not None:
+        sets = state.records[resource].items()
+        kept = {key: pairs for key, pairs in sets if HOLDER not in pairs or name not in pairs}
+        state.records = {**state.records, resource: kept}
+
+
 def mark_expired(state: State) -> Iterator[tuple[str, Mapping[str, str]]]:
     """Mark and yield the sets whose date has just passed, each with its resource. An expired
     tuning only loses its parameters."""

@@ -78,6 +78,6 @@ def test_a_move_asks_no_more_than_it_has_to(settled_lab, tmp_path):
     assert (
         ALWAYS + Counter(patch=2)
         <= commands
-        <= base_cost(settled_lab, "migrate") + Counter(probes=10, scheduler=7, patch=2)
+        <= base_cost(settled_lab, "migrate") + Counter(probes=10, scheduler=7, patch=2, clock=3)
     )
     assert processes <= process_limit(settled_lab, 900) + PROCESSES_PER_S * max(0, took_s - 9)

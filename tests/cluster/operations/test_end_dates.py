@@ -17,7 +17,7 @@ MIGRATE = ("migrate", "web2", "bravo", "--yes")
 
 
 def read_end(lab):
-    [end] = {each.get("end") for each in lab.cib().iterfind(".//date_expression")}
+    [end] = {each.get("end") for each in lab.cib().iterfind(".//meta_attributes/rule/*")}
     return end
 
 
@@ -38,6 +38,11 @@ def test_the_date_ends_the_hold_of_a_dependent(operator, colleague, aftermath, l
     rest(lab)
     assert boots == {vm: lab.guest(vm).boot_id for vm in lab.domains}
     assert "an expired maintenance=TRUE" in colleague.run("check").said
+    maintenance = ("crm_resource", "--resource", "app1", "--meta")
+    lab.cluster.ask(*maintenance, "--set-parameter", "maintenance", "--parameter-value", "true")
+    assert is_held(lab)
+    lab.cluster.ask(*maintenance, "--delete-parameter", "maintenance")
+    rest(lab)
 
     with hurried(lab):
         colleague.run("migrate", "web1", "charlie", "--yes").expect(DONE)

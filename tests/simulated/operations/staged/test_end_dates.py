@@ -57,6 +57,20 @@ async def test_a_hold_lasts_as_long_as_its_operation_and_then_ends(tmp_path):
         assert not is_held(backend)
 
 
+@pytest.mark.parametrize("has_expired", [False, True])
+@virtually
+async def test_a_colleagues_maintenance_mode_outlasts_the_date(tmp_path, has_expired):
+    async with calm() as backend:
+        async with holding(backend, tmp_path):
+            typed(backend, *resource_commands.delete_meta("web2", "maintenance").argv)
+            assert is_held(backend)  # No tool finds a dated value.
+        if has_expired:
+            await pass_an_hour(backend)
+        typed(backend, *resource_commands.set_maintenance("web2").argv)
+        await pass_an_hour(backend)
+        assert is_held(backend)
+
+
 @virtually
 async def test_the_hold_of_a_guest_that_is_found_nowhere_gets_no_date(tmp_path):
     async with calm() as backend:
