@@ -10,6 +10,7 @@ from enum import Enum, auto
 
 from msgspec import Struct
 
+from backends.analysis.moves.compression import may_finish_uncompressed
 from backends.analysis.moves.connections import SILENT_AFTER_S
 from backends.analysis.moves.convergence import allowed_pause_ms, must_abort
 from backends.analysis.moves.exclusions import Exclusion, Reason, is_lost, why_cannot_keep
@@ -18,6 +19,7 @@ from backends.analysis.moves.outcome import MoveOutcome, is_preferred_on
 from backends.analysis.moves.progress import is_guest_calm
 from backends.analysis.preconditions import unprotected
 from backends.model.cluster import VM, Cluster, Migration, Obstacle, Phase
+from backends.model.migration import Estimate
 from backends.model.plan import Action
 from backends.model.replace import replace
 from backends.operations.checks.on_fail_block import needs_block
@@ -123,6 +125,7 @@ class Situation(Struct, frozen=True, kw_only=True):
     state: WatchState
     safeguard: Safeguard | None = None
     """`None` for a migration that somebody else has begun, or whose guest may be restarted."""
+    forecast: Estimate | None = None
     claim: Claim | None = None
     copy: Copy | None = None
     hazard: MoveOutcome | None = None
@@ -335,6 +338,9 @@ def why_abort(now: Situation, copy: Copy, migration: Migration) -> AbortCause | 
     has_stalled_alone = migration.stalled and not copy.rivals
     if copy.shared_with and not has_stalled_alone:
         return AbortCause.SHARED_LINK
+    pause_ms = now.safeguard.max_pause_ms
+    if now.is_move and now.forecast and may_finish_uncompressed(now.forecast, migration, pause_ms):
+        return AbortCause.COMPRESSED
     is_too_busy = bool(migration.counts) and not is_guest_calm(migration)
     return AbortCause.UNTHROTTLED if is_too_busy and now.may_throttle else AbortCause.HOPELESS
 

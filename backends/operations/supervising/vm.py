@@ -25,7 +25,7 @@ from backends.model.change import Hold
 from backends.model.cluster import VM, Cluster, Migration, Obstacle, Operation, Phase, VMState
 from backends.model.commands import guest_commands
 from backends.model.errors import CommandFailed, Refused, VmferryError, WorkflowFailed
-from backends.model.migration import AUTO_CONVERGE, DEFAULT_MAX_PAUSE_MS
+from backends.model.migration import AUTO_CONVERGE, DEFAULT_MAX_PAUSE_MS, Estimate
 from backends.model.plan import Action
 from backends.model.record import Life
 from backends.model.replace import replace
@@ -127,6 +127,11 @@ class SupervisedVM:
         """The temporary settings, such as `on-fail=block`, of the VM's migration."""
         return self.run.safeguards.of(self.id)
 
+    @property
+    def _forecast(self) -> Estimate | None:
+        """The forecast to which the VM's migration is tuned."""
+        return next((each for each in self.run.safeguards.forecasts if each.vm == self.id), None)
+
     # Claims
 
     @property
@@ -222,6 +227,7 @@ class SupervisedVM:
             vm=vm,
             state=self._state,
             safeguard=self._safeguard,
+            forecast=self._forecast,
             claim=self.claim,
             copy=self._copy,
             quiet_s=quiet_s,
@@ -240,7 +246,7 @@ class SupervisedVM:
             return False
         if vm.id in safeguards.denied or AUTO_CONVERGE in vm.settings.options_of_virsh:
             return False
-        return any(each.vm == vm.id and each.can_throttle for each in safeguards.forecasts)
+        return bool(self._forecast and self._forecast.can_throttle)
 
     def _judge_state(
         self, vm: VM, migration: Migration | None, running: Collection[Step]
@@ -543,7 +549,7 @@ class SupervisedVM:
         does not pass on libvirt's reason."""
         if failed.succeeded or self._has_sent_memory or self.run.supervisor.was_aborted(self.id):
             return False
-        return any(each.vm == self.id and each.streams for each in self.run.safeguards.forecasts)
+        return bool(self._forecast and self._forecast.streams)
 
     async def _end_futile_holds(self) -> None:
         """End the maintenance mode that was set on other resources for this VM's migration, where
