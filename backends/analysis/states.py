@@ -222,7 +222,9 @@ def is_left_down(vm: VM, cluster: Cluster | None = None) -> bool:
     """Whether its guest should run but has ended, and Pacemaker is not about to restart it."""
     if not has_vanished(vm) or vm.found_on or vm.is_disabled:
         return False
-    if vm.own_maintenance == HELD or failed_migration(vm) is not None:
+    records = (each for each in cluster.records if each.resource == vm.id) if cluster else ()
+    is_unattended = any(each.cause != vm.id or each.is_abandoned for each in records)
+    if (vm.own_maintenance == HELD and not is_unattended) or failed_migration(vm) is not None:
         return False  # An operation is at work on it, or the guest may be on the other node.
     node = cluster.node(vm.node or "") if cluster else None
     if immovable_text(vm) or (cluster and cluster.maintenance) or (node and node.maintenance):

@@ -175,6 +175,9 @@ def why_left_down(cluster: Cluster, vm: VM, failures: Sequence[Failure], errors:
     elif node is not None and node.maintenance:
         why = f"{node.name} is in maintenance mode"
         step = Suggestion(end, f"vmferry maintenance {shlex.quote(node.name)} --end")
+    elif any(each.resource == vm.id and each.maintenance for each in cluster.records):
+        why = "vmferry has put it into maintenance mode"
+        step = Suggestion("recover it", f"vmferry abort {name}", "a")
     elif vm.maintenance:
         why = "it is in maintenance mode"
         step = Suggestion(end, f"vmferry maintenance {name} --end", "H")

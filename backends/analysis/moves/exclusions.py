@@ -96,9 +96,10 @@ def find_obstacle(obstacles: Iterable[Obstacle], node: str) -> Obstacle | None:
     return next((each for each in obstacles if each.node == node and not each.is_preference), None)
 
 
-def list_departing(cluster: Cluster) -> list[str]:
+def list_departing(cluster: Cluster, dependents: Collection[str] = ()) -> list[str]:
     """Return the managed VMs on the target of a running or failed migration, if that node cannot
-    keep them for the same reason as the migrating VM."""
+    keep them for the same reason as the migrating VM. Also return those of the `dependents` whose
+    node is in standby or shuts down."""
     targets = {vm.id: failed.target for vm in cluster.vms if (failed := failed_migration(vm))}
     targets |= {each.vm: each.target for each in cluster.migrations}
 
@@ -110,7 +111,17 @@ def list_departing(cluster: Cluster) -> list[str]:
 
     causes = {find_cause(cluster.vm(name), target) for name, target in targets.items()} - {None}
     managed = (vm for vm in cluster.vms if not (vm.maintenance or failed_migration(vm)))
-    return [vm.id for vm in managed if find_cause(vm, vm.node) in causes] if causes else []
+    departing = []
+    for vm in managed:
+        is_evicted = vm.id in dependents and is_vacated(cluster, vm.node)
+        if is_evicted or (causes and find_cause(vm, vm.node) in causes):
+            departing.append(vm.id)
+    return departing
+
+
+def is_vacated(cluster: Cluster, node: str | None) -> bool:
+    """Return whether Pacemaker takes all resources off this node."""
+    return judge_node(cluster.node(node or "")) in (Reason.STANDBY, Reason.SHUTDOWN)
 
 
 def is_lost(cluster: Cluster, node: str | None) -> bool:

@@ -110,7 +110,7 @@ def start_pacemaker(state: State, node: str) -> None:
     """Let a running node join again, or call off a shutdown that has not ended."""
     host = state.hosts[node]
     if host.shutting_down or host.has_left:
-        host.shutting_down = False
+        host.shutting_down = host.is_rebooting = False
         start_cluster(state, host)
 
 
@@ -123,6 +123,11 @@ def _try_to_leave(state: State, host: Host) -> None:
         if host.name in (guest.host, guest.half_on) and state.manages(guest, host):
             return
     host.online, host.shutting_down, host.next_at, host.lost_at = False, False, None, state.now
+    for guest in state.all_guests.values():
+        if host.is_rebooting and host.name in guest.runs_on:
+            guest.run_on({*guest.runs_on} - {host.name})
+            state.touch(guest)
+    host.is_rebooting = False
     state.happened()
 
 

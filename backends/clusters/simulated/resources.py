@@ -109,7 +109,7 @@ def _list_unwanted(state: State, guest: Guest) -> Iterator[tuple[str, str]]:
         return
     for node, clone in product(guest.runs_on, guest.needs):
         host, instance = state.hosts[node], instance_of(clone)
-        is_unwanted = host.stands_by or is_disabled(state, instance, clone)
+        is_unwanted = host.stands_by or host.shutting_down or is_disabled(state, instance, clone)
         is_managed = _primitive(state, instance, "", clone, []).managed and not host.maintenance
         if is_unwanted and is_managed and host.online:
             yield clone, node
@@ -117,20 +117,28 @@ def _list_unwanted(state: State, guest: Guest) -> Iterator[tuple[str, str]]:
 
 def list_without_storage(state: State) -> Iterator[tuple[Guest, str]]:
     """The guests under which a clone has stopped by now, each with its node."""
+    activities = filter(None, (state.guests[vm].activity for vm in state.busy))
+    if any(each.stage is Stage.MIGRATE_TO for each in activities):
+        return  # Pacemaker begins no transition before that has ended.
     for guest in state.guests.values():
         for clone, node in _list_unwanted(state, guest):
             if all(each.is_left_alone for each in state.on(node) if clone in each.needs):
                 yield guest, node
 
 
+def list_due_stops(state: State) -> Iterator[Action]:
+    """The stops of clones that are still to come under a guest that Pacemaker leaves alone."""
+    for guest in state.guests.values():
+        for clone, node in _list_unwanted(state, guest):
+            yield Action(ActionKind.STOP, instance_of(clone), node)
+
+
 def starts_and_stops(before: State, after: State) -> Iterator[Action]:
     """What new target roles do to the fence device and the clones. Groups follow their VMs. Of the
     clones that a standby stops, only those under a guest that stays or arrives are listed."""
     yield from _list_stops_on_targets(after)
-    for guest in after.guests.values():
-        for clone, node in _list_unwanted(after, guest):
-            if after.hosts[node].stands_by and not before.hosts[node].stands_by:
-                yield Action(ActionKind.STOP, instance_of(clone), node)
+    due = {*list_due_stops(before)}
+    yield from (each for each in list_due_stops(after) if each not in due)
     if before.meta == after.meta or after.maintenance:
         return
     for old, new in zip(resources(before), resources(after), strict=True):

@@ -129,6 +129,8 @@ class Host(Struct):
     pending: bool = False
     unclean: bool = False
     shutting_down: bool = False
+    is_rebooting: bool = False
+    """Whether its guests end as soon as Pacemaker has stopped."""
     standby: bool = False
     standby_until_reboot: bool | None = None
     """Overrides `standby`, unless it is `None`."""

@@ -170,7 +170,8 @@ class World:
             commands.execute(state, argv)
             operations.end_probes(state)
         now = scheduler.present(state)
-        others = resources.starts_and_stops(self.state, state)
+        due = resources.list_due_stops(state)
+        others = dict.fromkeys((*resources.starts_and_stops(self.state, state), *due))
         return (*scheduler.under_way(state, now), *scheduler.decide(state, now), *others)
 
     def simulate_failure(

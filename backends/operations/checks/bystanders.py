@@ -16,6 +16,7 @@ from msgspec import Struct
 
 from backends.aio.threads import run_in_thread
 from backends.analysis.moves.exclusions import list_departing
+from backends.analysis.op_history import failed_migration
 from backends.analysis.stops import INTERRUPTING
 from backends.backend import Backend
 from backends.model.change import Hold
@@ -55,7 +56,7 @@ async def find_bystanders(
     """
     cluster = backend.cluster
     holds: tuple[Hold, ...] = ()
-    departing = await _find_departing(backend) - {resource}
+    departing = await _find_about_to_depart(backend) - {resource}
 
     async def predict() -> tuple[Action, ...]:
         predicted = await predict_side_effects(backend, commands_with(holds))
@@ -77,12 +78,21 @@ async def find_bystanders(
     return Bystanders(holds, actions)
 
 
-async def _find_departing(backend: Backend) -> set[str]:
-    """Return the VMs that Pacemaker is about to take off a migration's target, as after its
-    standby. If one were held, its storage would stop under it. A rescue lets them leave first."""
+async def find_departing(backend: Backend) -> list[str]:
+    """Return the VMs that have to leave their nodes before a rescue may probe."""
+    cluster = backend.cluster
+    in_trouble = (vm for vm in cluster.vms if vm.maintenance or failed_migration(vm))
+    rescued = [*(vm.id for vm in in_trouble), *(each.vm for each in cluster.migrations)]
+    dependents = await find_dependents(backend, rescued)
+    return list_departing(backend.cluster, {name for each in dependents.values() for name in each})
+
+
+async def _find_about_to_depart(backend: Backend) -> set[str]:
+    """Return the VMs that Pacemaker is about to take off a node, as after its standby. If one
+    were held, its storage would stop under it. A rescue lets them leave first."""
     cluster = backend.cluster
     begun = {m.vm for m in cluster.migrations if m.phase not in (Phase.REQUESTED, Phase.WAITING)}
-    if not (waiting := {*list_departing(cluster)} - begun):
+    if not (waiting := {*await find_departing(backend)} - begun):
         return set()
     return waiting & {each.resource for each in await backend.simulate(()) if not each.is_blocked}
 
@@ -109,30 +119,39 @@ def plan_hold(cluster: Cluster, name: str) -> Hold | None:
         migration = cluster.migration(name)
         trip = (migration.source, migration.target) if migration else None
         return Hold(name, vm.own_maintenance, trip)
-    # A member of a clone or bundle is held through the outermost one.
-    resource = outer = cluster.resource(name)
-    while outer is not None:
-        if outer.kind in (ResourceKind.CLONE, ResourceKind.BUNDLE):
-            resource = outer
-        outer = cluster.resource(outer.parent or "")
+    resource = cluster.resource(find_outermost(cluster, name))
     if resource is None or resource.orphan or resource.maintenance:
         return None
     return Hold(resource.id, resource.own_maintenance)
 
 
-def is_active(cluster: Cluster, name: str) -> bool:
-    """Return whether the resource, or one of its members, runs on a node that is not lost."""
+def find_outermost(cluster: Cluster, name: str) -> str:
+    """Return the outermost clone or bundle of a resource, through which it is held; or else the
+    resource itself."""
+    outer = cluster.resource(name)
+    while outer is not None:
+        if outer.kind in (ResourceKind.CLONE, ResourceKind.BUNDLE):
+            name = outer.id
+        outer = cluster.resource(outer.parent or "")
+    return name
+
+
+def list_active_nodes(cluster: Cluster, name: str) -> set[str]:
+    """Return the nodes that are not lost, and on which the resource or one of its members runs."""
     lost = {node.name for node in cluster.nodes if node.state in LOST}
     if (vm := cluster.vm(name)) is not None:
-        return bool(vm.nodes) and lost.isdisjoint(vm.nodes)
+        return {*vm.nodes} if lost.isdisjoint(vm.nodes) else set()
+    nodes: set[str] = set()
     for each in cluster.resources:
-        if name not in (each.id, each.parent):
-            continue
-        if any(node not in lost for node, _ in each.roles):
-            return True
-        if each.id != name and is_active(cluster, each.id):
-            return True  # It has members of its own, like a cloned group.
-    return False
+        if each.id == name:
+            nodes.update(node for node, _ in each.roles)
+        elif each.parent == name:
+            nodes |= list_active_nodes(cluster, each.id)
+    return nodes - lost
+
+
+def is_active(cluster: Cluster, name: str) -> bool:
+    return bool(list_active_nodes(cluster, name))
 
 
 async def find_dependents(backend: Backend, vms: Sequence[str]) -> dict[str, tuple[str, ...]]:

@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from msgspec import Struct
 
 from backends.analysis.hosts import find_acting_nodes
+from backends.analysis.moves.exclusions import why_cannot_keep
 from backends.analysis.stops import (
     stopped_guests,
     why_fenced,
@@ -27,6 +28,7 @@ from backends.model.record import Record
 from backends.model.replace import replace
 from backends.operations.checks.bystanders import is_active
 from backends.operations.checks.census import PROCESSES
+from backends.operations.checks.evictions import find_evicted
 from backends.operations.checks.feasibility import find_moves, require_live, require_newest_data
 from backends.operations.checks.on_fail_block import needs_block
 from backends.operations.checks.overlooked import why_overlooked
@@ -79,6 +81,8 @@ class Evidence(Struct, frozen=True):
     """The starts that may not find their newest data, each with the reason."""
     overlooked: str | None = None
     """Why the start of the VM that was probed again may be a second one."""
+    evicted: frozenset[str] = frozenset()
+    """The held resources that are about to lose their node or their storage."""
     still_up: frozenset[str] = frozenset()
     """The offline nodes that answer, so that their replicas are not lost."""
 
@@ -122,7 +126,8 @@ def _list_objections(release: Release, cluster: Cluster, evidence: Evidence) -> 
 
     stopped = list(stopped_guests(cluster, actions))
     if guard:
-        yield from _object_for_guarded_vm(guard, cluster, actions)
+        if guard.vm not in evidence.evicted:
+            yield from _object_for_guarded_vm(guard, cluster, actions)
         stopped = [vm for vm in stopped if vm != guard.vm]
     if not is_failover:
         yield from _object_to_stops(release, cluster, evidence, stopped)
@@ -178,7 +183,8 @@ def _object_to_stops(
     release: Release, cluster: Cluster, evidence: Evidence, stopped: Sequence[str]
 ) -> Iterator[str]:
     """Name the stops of a blocked VM's dependents, and the stops of guests without consent."""
-    for record in _list_needed_holds(cluster, release.holds):
+    holds = [each for each in release.holds if each.resource not in evidence.evicted]
+    for record in _list_needed_holds(cluster, holds):
         yield f"stop {record.resource}, since {record.cause} is blocked"
     unconfirmed = set(stopped_guests(cluster, evidence.actions)) - set(release.stoppable)
     if names := ", ".join(vm for vm in stopped if vm in unconfirmed):
@@ -256,6 +262,10 @@ async def examine_release(backend: Backend, release: Release) -> Go | Keep:
     enabling = [resource_commands.set_meta(name, "target-role", "Started") for name in disabled]
     actions = await _predict_actions(backend, release, [*enabling, *edits])
     evidence = Evidence(actions, await predict_diverted_starts(backend, edits))
+    if actions:
+        evicted = await find_evicted(backend, {hold.resource for hold in release.holds})
+        evidence = replace(evidence, evicted=frozenset(evicted))
+        release = _allow_departures(release, backend.cluster, evicted)
     acting = find_acting_nodes(backend.cluster, (*actions, *evidence.diverted))
     verdict = judge_release(release, await backend.wait_for_libvirt(acting), evidence)
     probed = _find_probed(release, backend.cluster)
@@ -266,6 +276,21 @@ async def examine_release(backend: Backend, release: Release) -> Go | Keep:
     if enabling and isinstance(verdict, Go):
         return Go(await _predict_actions(backend, release, edits))
     return verdict
+
+
+def _allow_departures(release: Release, cluster: Cluster, evicted: Collection[str]) -> Release:
+    """Let the guests that their nodes cannot keep leave as they would without the hold, even by a
+    restart. Whoever has sent them away has asked for that. Nor does a stop harm a dead guest."""
+    dead, leaving = [], []
+    for vm in filter(None, (cluster.vm(hold.resource) for hold in release.holds)):
+        if release.guard and vm.id not in evicted:
+            continue  # A guard keeps its guest running, even on a node from which it is banned.
+        if vm.missing and not vm.found_on:
+            dead.append(vm.id)
+        elif vm.id in evicted or (vm.node and why_cannot_keep(cluster, vm, vm.node)):
+            leaving.append(vm.id)
+    stoppable = (*release.stoppable, *dead, *leaving)
+    return replace(release, stoppable=stoppable, unchecked=(*release.unchecked, *leaving))
 
 
 async def _predict_actions(

@@ -10,6 +10,8 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from itertools import groupby, starmap
 
+from msgspec import Struct
+
 from backends.analysis.constraints import clearing_recorded
 from backends.model.cluster import Cluster
 from backends.model.commands import history_commands
@@ -32,6 +34,12 @@ _RUN = "RUN"
 _PLACING = (Verb.BAN, Verb.MOVE, Verb.SET_CONSTRAINT)
 
 
+class Writes(Struct, frozen=True):
+    commands: tuple[Command, ...]
+    held: tuple[str, ...] = ()
+    """The resources that they put into maintenance mode for the sake of a VM."""
+
+
 def list_writes(
     cib: bytes,
     cluster: Cluster,
@@ -41,7 +49,7 @@ def list_writes(
     adopted: Collection[tuple[str, str]],
     *,
     evacuates: str | None = None,
-) -> tuple[Command, ...]:
+) -> Writes:
     """Return the exact commands that `Run` will send. `drafted`: the operation's own commands.
     Raises `BadAnswer`."""
     owner = replace(new_owner(_RUN, "TIME"), evacuates=evacuates)
@@ -53,7 +61,8 @@ def list_writes(
         dry_run.add_step(step)
     dry_run.revert_remaining_records()
     sweep = editor.remove_expired() if drafted and cluster.records else None
-    return (*missing_probes, *dry_run.commands, *filter(None, [sweep]))
+    commands = (*missing_probes, *dry_run.commands, *filter(None, [sweep]))
+    return Writes(commands, tuple(sorted(dry_run.held)))
 
 
 class _DryRun:
@@ -69,6 +78,7 @@ class _DryRun:
         adopted: Collection[tuple[str, str]],
     ) -> None:
         self.commands: list[Command] = []
+        self.held: set[str] = set()
         self._editor = editor
         self._cluster = cluster
         self._safeguards = safeguards
@@ -164,6 +174,11 @@ class _DryRun:
         patch = self._editor.write(edits, reverted, self._safeguards.denied, then)
         if patch is not None:
             self.commands.append(patch)
+        self.held.update(r.resource for r in self._list_own_records() if _is_new_hold(r))
+
+
+def _is_new_hold(record: Record) -> bool:
+    return record.run == _RUN and record.cause != record.resource
 
 
 def _group_into_steps(drafted: Sequence[Command]) -> Iterator[list[Command]]:

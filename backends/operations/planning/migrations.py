@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Iterator
+from collections.abc import Awaitable, Iterator, Sequence
 from functools import partial
 
 from backends.aio.threads import run_in_thread
@@ -12,9 +12,9 @@ from backends.backend import Backend
 from backends.model.consent import MigrationTerms
 from backends.model.effects import moved_by
 from backends.model.errors import BadAnswer
-from backends.model.plan import Command, VerdictKind
+from backends.model.plan import VerdictKind
 from backends.model.replace import replace
-from backends.model.text import bytes_text, some_of
+from backends.model.text import all_of, bytes_text, some_of
 from backends.operations.checks.bystanders import warn_of_stopped_storage
 from backends.operations.checks.companions import limit_to_turns
 from backends.operations.checks.migration_risks import list_known_risks
@@ -23,13 +23,14 @@ from backends.operations.checks.safeguards import (
     derive_safeguards,
     forecast_migrations,
 )
-from backends.operations.planning.commands import list_writes
+from backends.operations.planning.commands import Writes, list_writes
 from backends.operations.planning.failure_warnings import warn_of_failures
 from backends.operations.planning.outlook import Outlook, describe_ports, describe_safeguards
 from backends.operations.planning.pacing import find_pacing, join_commands
 from backends.operations.planning.proposal import (
     AnyProposal,
     Proposal,
+    Remark,
     Work,
 )
 
@@ -60,19 +61,20 @@ async def add_safeguards[P](draft: Proposal[P], reading: Awaitable[object]) -> P
 
     try:
         joined = tuple(join_commands(backend.cluster, work.commands, pacing))
-        commands = await _make_exact_commands(backend, replace(work, commands=joined), safeguards)
+        writes = await _make_exact_commands(backend, replace(work, commands=joined), safeguards)
     except BadAnswer as error:
         # The safeguards cannot be written into this CIB. Plan without them, and say so.
         safeguards = Safeguards()
         terms = MigrationTerms(replace(context.policy, protect=False, tune=False))
         outlook = Outlook(warnings=(f"no migration can be protected: {error.text}",))
-        commands = await _make_exact_commands(backend, work, safeguards)
+        writes = await _make_exact_commands(backend, work, safeguards)
 
     failures = await warn_of_failures(backend, safeguards, draft.migrations.verdicts)
     storage = await warn_of_stopped_storage(backend, work.actions, moved_by(work.commands))
     draft = replace(
         draft,
-        work=replace(work, commands=commands),
+        work=replace(work, commands=writes.commands),
+        briefing=draft.briefing.plus(effects=_describe_holds(writes.held)),
         migrations=replace(draft.migrations, terms=terms, safeguards=safeguards, outlook=outlook),
     )
     if in_turn := describe_ports(safeguards):
@@ -136,14 +138,21 @@ def _describe_total(proposal: AnyProposal) -> Iterator[str]:
         yield f"the migrations will copy up to {bytes_text(size)}{rest}"
 
 
-async def _make_exact_commands(
-    backend: Backend, work: Work, safeguards: Safeguards
-) -> tuple[Command, ...]:
+def _describe_holds(held: Sequence[str]) -> Iterator[Remark]:
+    if held:
+        them = "it" if len(held) == 1 else "them"
+        yield Remark(
+            f"vmferry puts {all_of(held)} into maintenance mode meanwhile, so that Pacemaker does "
+            f"not stop {them}"
+        )
+
+
+async def _make_exact_commands(backend: Backend, work: Work, safeguards: Safeguards) -> Writes:
     """Return a draft's commands with its edits and safeguards as patches of the current CIB. Raises
     `BadAnswer`."""
     has_edits = any(command.edit for command in work.commands)
     if not (safeguards.vms or work.adopted or has_edits):
-        return work.commands
+        return Writes(work.commands)
     adopted = {record.key for record in work.adopted}
     cib = await backend.configuration()
     write = partial(list_writes, evacuates=work.evacuates)

@@ -85,6 +85,8 @@ class Supervision(Protocol):
     """By VM, what has happened to the target of its migration."""
     crashed: set[str]
     """The VMs whose QEMU has crashed when the connections of its migration were closed."""
+    probed: set[str]
+    """The VMs that a cleanup or a refresh holds. Unlike a guard, such a hold may end early."""
     ledger: GuestLedger | None
     """That of the operation's own closing check."""
 

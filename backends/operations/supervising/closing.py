@@ -69,7 +69,9 @@ class ClosingCheck:
         risks = [pair for each in companions for pair in each.losses]
         scope = find_scope(backend.cluster, actions, subject)
         self._ledger = GuestLedger(backend.cluster, scope, subject, risks, moved)
-        self._is_settled = self._is_waived = False
+        self._is_waived = False
+        self._settled: set[Action] | None = None
+        """What the operation had caused when it last waited for Pacemaker."""
         if not is_interim:
             self._supervisor.ledger = self._ledger
         elif (outer := self._supervisor.ledger) is not None:
@@ -213,11 +215,11 @@ class ClosingCheck:
         return moves
 
     async def settle(self) -> None:
-        """Wait until Pacemaker's transitions have ended; later calls return at once. Raises
-        `WorkflowFailed` after a timeout."""
-        if self._is_settled:
+        """Wait until Pacemaker's transitions have ended. Raises `WorkflowFailed` after a timeout.
+        Later calls return at once, unless a write, such as the end of a hold, has caused more."""
+        if self._settled == self._supervisor.caused:
             return
-        self._is_settled = True
+        self._settled = {*self._supervisor.caused}
         await self._supervisor.expectations.wait(self._supervisor.run, for_stops=True)
         idle_limit = TimeLimit(stretch(IDLE_S))
         total_limit = TimeLimit(SETTLED_WITHIN_S)

@@ -75,8 +75,6 @@ class Step(Enum):
     """Find out whether the guest of a blocked VM has died."""
     RECOVER = auto()
     """Hand a blocked VM back to Pacemaker, without a restart."""
-    END_HOLDS = auto()
-    """End the holds for this VM's sake that keep another resource down."""
     SKIP_STOP = auto()
     """Finish a migration whose stop on the source waits for a blocked dependent."""
     CHECK_ARRIVAL = auto()
@@ -132,8 +130,6 @@ class Situation(Struct, frozen=True, kw_only=True):
     """Why the end of the copy would restart the guest, as `hazards` has found."""
     quiet_s: float = 0.0
     """For how long the VM has not changed, and the cluster has been idle."""
-    has_futile_holds: bool = False
-    """Whether a hold for this VM's sake keeps another resource down."""
     is_recovery_due: bool = False
     """Whether the guest has died, or the operation has no other migration left."""
     is_resumed: bool = False
@@ -181,8 +177,6 @@ def _list_steps(now: Situation) -> Iterator[Step]:
     """Yield each step that the VM needs, the most urgent first."""
     if why_guard(now) is not None:
         yield Step.GUARD
-    if now.has_futile_holds:
-        yield Step.END_HOLDS
     if now.migration is not None:
         yield from _list_migration_steps(now, now.migration)
     if BEFORE_OUTCOME.isdisjoint(now.running):

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import AsyncIterator, Callable, Collection, Iterable, Iterator, Sequence
-from contextlib import ExitStack, aclosing, asynccontextmanager, contextmanager
+from contextlib import ExitStack, aclosing, asynccontextmanager, contextmanager, suppress
 
 from backends.aio.race import cancel
 from backends.aio.tasks import start_later
@@ -38,6 +38,7 @@ from backends.operations.sending.run import Run, start_run
 from backends.operations.states import Silence, is_busy, require_vm
 from backends.operations.supervising.aborts import Aborts
 from backends.operations.supervising.hazards import EndangeredCopies, NewDependents, UntrackedCopies
+from backends.operations.supervising.holds import HoldWatch, list_holds
 from backends.operations.supervising.lifecycle import has_supervision_entry
 from backends.operations.supervising.policy import BEFORE_OUTCOME, RESCUES, Step, next_step
 from backends.operations.supervising.replicas import ReplicaWatch
@@ -52,11 +53,10 @@ _RESTS_S = {
     Step.CHECK_REPLICA: 0.5,
     Step.CHECK_CONNECTIONS: 3.0,
     Step.CHECK_GUEST: 5.0,
-    Step.END_HOLDS: 2.0,
     Step.SKIP_STOP: 1.0,
 }
 """The pauses between the repetitions of a step."""
-_AWAITED = BEFORE_OUTCOME | {Step.END_HOLDS, Step.SKIP_STOP}
+_AWAITED = BEFORE_OUTCOME | {Step.SKIP_STOP}
 """The steps that `wait_for_rescues` waits for."""
 _RECOVERIES = 2
 """A recovery may send VMs back, and these migrations can fail too."""
@@ -88,6 +88,7 @@ class Supervisor:
         self.expectations = Expectations()
         self.exclusions: dict[str, Exclusion] = {}
         self.crashed: set[str] = set()
+        self.probed: set[str] = set()
         self._aborts = Aborts(run.journal)
         self.ledger: GuestLedger | None = None
         self._entries = ExitStack()
@@ -101,6 +102,7 @@ class Supervisor:
         self._untracked = UntrackedCopies()
         self._endangered = EndangeredCopies(run.backend)
         self._dependents = NewDependents(run.backend)
+        self._holds = HoldWatch()
         self._replicas = ReplicaWatch(run.backend)
         self._silence = Silence()
 
@@ -114,6 +116,8 @@ class Supervisor:
         """When each step may be repeated for a VM."""
         self._question: asyncio.Task[None] | None = None
         """The task that asks the scheduler about the running copies."""
+        self._tending: asyncio.Task[None] | None = None
+        """The task that looks after the holds."""
         self._crash: BaseException | None = None
         self._is_stopped = False
         self._loop = self._start_task(self._follow_states())
@@ -200,6 +204,9 @@ class Supervisor:
         while due := {t: step for t, (_, step) in self._workers.items() if step in _AWAITED}:
             had_rescue |= not RESCUES.isdisjoint(due.values())
             await asyncio.wait(due)
+        self._tend_holds()
+        if self._tending is not None:
+            await asyncio.wait([self._tending])
         self._require_alive()
         return had_rescue
 
@@ -245,7 +252,7 @@ class Supervisor:
     async def stop(self) -> None:
         """Cancel the loop and its workers. Migrations go on in the cluster."""
         self._is_stopped = True
-        await cancel(self._loop, *self._workers, *filter(None, [self._question]))
+        await cancel(self._loop, *self._workers, *filter(None, [self._question, self._tending]))
         self._entries.close()
 
     # The loop
@@ -260,6 +267,7 @@ class Supervisor:
                     self._silence.take(cluster)
                 except WorkflowFailed as error:
                     self._end_claims(error)
+                self._tend_holds()
                 self._ask_scheduler()
                 self._begin_due_steps()
                 if time.monotonic() > self._reported_at + REPORTS_EVERY_S:
@@ -329,6 +337,20 @@ class Supervisor:
 
         if self._vms and (self._question is None or self._question.done()):
             self._question = self._start_task(ask())
+
+    def _tend_holds(self) -> None:
+        """End the holds that have become harmful, in the background. Do nothing if that is under
+        way."""
+
+        async def tend() -> None:
+            sources = {name: each.source for name, each in self._vms.items()}
+            with suppress(VmferryError):  # It is tried again, and the last line names what is left.
+                await self._holds.tend(self.run, sources)
+
+        is_idle = self._tending is None or self._tending.done()
+        is_current = not (self._is_stopped or self.run.cluster.stale_pacemaker())
+        if is_idle and is_current and list_holds(self.run):
+            self._tending = self._start_task(tend())
 
     # Workers
 

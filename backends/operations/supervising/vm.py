@@ -5,8 +5,7 @@ from __future__ import annotations
 import asyncio
 import shlex
 import time
-from collections.abc import Collection, Coroutine, Sequence
-from contextlib import suppress
+from collections.abc import Collection, Coroutine
 from typing import Any
 
 from msgspec import Struct
@@ -21,7 +20,6 @@ from backends.analysis.moves.exclusions import Exclusion, Reason
 from backends.analysis.moves.link import list_rivals
 from backends.analysis.moves.outcome import MoveOutcome, outcome_so_far
 from backends.analysis.op_history import calls, failed_migration, runs_on_after_failure
-from backends.model.change import Hold
 from backends.model.cluster import VM, Cluster, Migration, Obstacle, Operation, Phase, VMState
 from backends.model.commands import guest_commands
 from backends.model.errors import CommandFailed, Refused, VmferryError, WorkflowFailed
@@ -30,8 +28,6 @@ from backends.model.plan import Action
 from backends.model.record import Life
 from backends.model.replace import replace
 from backends.model.text import some_of, with_reason
-from backends.operations.checks.bystanders import is_active
-from backends.operations.checks.hold_release import list_held, prevents_failover
 from backends.operations.checks.measurements import read_pause_ms, record_result
 from backends.operations.checks.safeguards import Safeguard
 from backends.operations.outcome import Abort, AbortCause, Claim, Outcome, Setback, note_setbacks
@@ -108,7 +104,7 @@ class SupervisedVM:
         self._quiet = _QuietTime()
 
         # The migration: where the VM has last rested, its history then, and the copy since.
-        self._source = vm.node
+        self.source = vm.node
         self._calls = calls(vm)
         self._copy: Copy | None = None
         self._meter: CopyMeter | None = None
@@ -151,7 +147,7 @@ class SupervisedVM:
         self._quiet.reset()
         self._has_sent_memory = False
         if claim.is_move:
-            self._source = claim.source
+            self.source = claim.source
             self._calls = claim.calls
         return self._claimant.outcome
 
@@ -231,7 +227,6 @@ class SupervisedVM:
             claim=self.claim,
             copy=self._copy,
             quiet_s=quiet_s,
-            has_futile_holds=bool(self._list_futile_holds(cluster)),
             is_recovery_due=self.is_recovery_due,
             is_resumed=self.is_resumed,
             may_throttle=self._may_throttle(vm),
@@ -291,24 +286,10 @@ class SupervisedVM:
 
     def _judge_arrival(self, vm: VM) -> MoveOutcome | None:
         """Return how the VM has come to another node; `None` unless it rests on one."""
-        if vm.node is None or self._source in (None, vm.node):
+        if vm.node is None or self.source in (None, vm.node):
             return None
         end = outcome_so_far(self._calls, vm, vm.node, in_flight=False)
         return None if end in (MoveOutcome.UNDERWAY, MoveOutcome.BLOCKED) else end
-
-    def _list_futile_holds(self, cluster: Cluster) -> list[Hold]:
-        """Return the resources in maintenance mode for this VM's migration that are down, or delay
-        a failover. Return none while the VM itself is in that mode, since its rescue needs them."""
-        for_its_sake = (record for record in self.run.records if record.cause == self.id)
-        holds = list_held(record for record in for_its_sake if record.resource != self.id)
-        if not holds or require_vm(cluster, self.id).maintenance:
-            return []
-        return [
-            hold
-            for hold in holds
-            if prevents_failover(cluster, hold.resource, self._source)
-            or not is_active(cluster, hold.resource)
-        ]
 
     # Acting
 
@@ -332,8 +313,6 @@ class SupervisedVM:
             case Step.RECOVER:
                 self.is_recovery_due = False
                 return self._recover(vm, is_move=now.is_move)
-            case Step.END_HOLDS:
-                return self._end_futile_holds()
             case Step.SKIP_STOP:
                 return skip_waiting_stops(self.run)
             case Step.CHECK_ARRIVAL:
@@ -551,25 +530,11 @@ class SupervisedVM:
             return False
         return bool(self._forecast and self._forecast.streams)
 
-    async def _end_futile_holds(self) -> None:
-        """End the maintenance mode that was set on other resources for this VM's migration, where
-        it keeps a resource down and ending it harms no guest."""
-        holds = self._list_futile_holds(self.run.cluster)
-
-        async def check() -> Sequence[Action]:
-            if holds != self._list_futile_holds(self.run.cluster):
-                raise Refused("the resources in maintenance mode have changed in the meantime")
-            return await self.run.require_release(holds, source=self._source)
-
-        with suppress(Refused):  # it is tried again, and the last line names what is left
-            ends = [hold.end for hold in holds]
-            await self.run.during_copy(lambda _: ends, Stage.RELEASING, check=check)
-
     async def _check_arrival(self, vm: VM, *, is_move: bool) -> None:
         """Record what the migration took, and check that the guest has its newest data."""
         run, end = self.run, self._judge_arrival(vm)
-        source, target = self._source or "", vm.node or ""
-        self._source, self._calls = target, calls(vm)
+        source, target = self.source or "", vm.node or ""
+        self.source, self._calls = target, calls(vm)
         if end is MoveOutcome.REBOOTED:
             return
         try:

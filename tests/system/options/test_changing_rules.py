@@ -99,7 +99,7 @@ async def test_a_vm_moves_in_office_hours(tools: Tools, place: str) -> None:
         assert plan.verdict.kind in (VerdictKind.LIVE, VerdictKind.RETURNS), plan.verdict
         actions = await backend.simulate(plan.commands[:1])
         now = replace(backend.cluster, taken_at=time.time())
-        there, back = list_writes(data, now, plan.commands, actions, Safeguards(), ())
+        there, back = list_writes(data, now, plan.commands, actions, Safeguards(), ()).commands
 
     def after(command: Command, before: bytes) -> bytes:
         done = tools.run("sh", "-c", f"{command} && cibadmin --query", cib=before)

@@ -186,7 +186,7 @@ async def test_the_commands_of_a_plan_move_a_vm_with_a_stickiness_of_infinity(
         actions = await backend.simulate(plan.commands[:1])
         assert actions == plan.verdict.actions
         given = (data, backend.cluster, plan.commands, actions, Safeguards(), ())
-    there, back = list_writes(*given)
+    there, back = list_writes(*given).commands
 
     def after(command: Command, before: bytes) -> bytes:
         done = tools.run("sh", "-c", f"{command} && cibadmin --query", cib=before)

@@ -10,13 +10,21 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Collection
+from contextlib import suppress
 
+from backends.analysis.moves.exclusions import why_cannot_keep
 from backends.backend import Backend
 from backends.journal.intents import RescueIntent
 from backends.model.cluster import LOST, VM, Cluster, Fencing, Node, VMState
+from backends.model.commands import history_commands
+from backends.model.errors import CommandFailed, NotPermitted, Refused
 from backends.model.fencings import list_new_fencings
 from backends.model.findings import Facts
 from backends.operations.checks.census import PROCESSES, list_guests, may_include
+from backends.operations.progress import Stage
+from backends.operations.sending.run import Run
+from backends.operations.sending.waiter import SHOWN_WITHIN_S
+from backends.operations.states import require_vm
 
 _LISTED_WITHIN_S = 2.0
 """About as long as the second probe takes, which a quick answer saves."""
@@ -116,3 +124,36 @@ async def has_died(backend: Backend, vm: VM) -> bool:
     up = (node.name for node in backend.cluster.nodes if can_be_probed(node))
     facts = await backend.examine(dict.fromkeys(vm.nodes or up, (PROCESSES,)))
     return bool(facts) and all(is_absent(each, vm, backend.cluster) for each in facts.values())
+
+
+async def forget_dead_guest(run: Run, name: str) -> None:
+    """Delete the history that shows the dead guest of a held VM as active on a node that cannot
+    keep it. At the end of the hold, Pacemaker would try to migrate it, or fence a node that has
+    left. On any other node, its monitor finds out."""
+    vm = run.cluster.vm(name)
+    if vm is None or vm.domain is None:
+        return  # Without the domain's name, a list of processes proves nothing.
+    nodes = [node for node in run.cluster.nodes if node.name in vm.nodes]
+    if not vm.missing and all(map(can_be_probed, nodes)):
+        return
+
+    async def require_dead_guest() -> None:
+        await run.backend.refresh()
+        now = require_vm(run.cluster, vm.id)
+        if not now.maintenance or now.found_on or not await has_died(run.backend, now):
+            raise Refused(f"{vm.id} may still be running")
+
+    deletions, due = [], await run.backend.simulate(())
+    for node in nodes:
+        if node.unclean or "'" in node.name:
+            continue
+        if not can_be_probed(node):
+            deletions.append(history_commands.delete_histories([vm.id], node.name))
+        elif why_cannot_keep(run.cluster, vm, node.name, actions=due):
+            deletions.append(history_commands.clear_node_history(vm.id, node.name))
+    if not deletions:
+        return
+    # If the history stays, so does maintenance mode: `judge_release` objects to its end.
+    with suppress(Refused, NotPermitted, CommandFailed):
+        await run.after_copy(lambda _: deletions, Stage.PROBING, check=require_dead_guest)
+        await run.until(lambda now: not require_vm(now, vm.id).nodes, within_s=SHOWN_WITHIN_S)

@@ -7,6 +7,7 @@ import shlex
 from collections.abc import Collection, Iterator, Sequence
 from functools import partial
 
+from backends.analysis.moves.exclusions import is_vacated
 from backends.analysis.op_history import calls
 from backends.analysis.states import is_down
 from backends.analysis.stops import stopped_guests
@@ -20,7 +21,7 @@ from backends.model.errors import Outdated, Refused, WorkflowFailed
 from backends.model.plan import Action, Command
 from backends.model.replace import replace
 from backends.model.text import all_of
-from backends.operations.checks.bystanders import find_bystanders, plan_hold
+from backends.operations.checks.bystanders import find_bystanders, list_active_nodes, plan_hold
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
 from backends.operations.sending.waiter import SHOWN_WITHIN_S
@@ -31,6 +32,7 @@ from backends.operations.supervising.rescue.location import (
     is_pending,
     list_probe_commands,
     locate_guest,
+    wait_for_departures,
 )
 
 
@@ -101,12 +103,17 @@ def record_holds(entry: JournalEntry, holds: Sequence[Hold]) -> None:
 async def begin_holds(run: Run, vm: str) -> None:
     """Set maintenance mode on the other resources that the journal lists for this VM's rescue."""
     for hold in list_recorded_holds(run.entry):
-        await run.during_copy(hold.begin(vm), Stage.PREPARING)
+        nodes = list_active_nodes(run.cluster, hold.resource)
+        is_evicted = any(is_vacated(run.cluster, node) for node in nodes)
+        if hold.migration or not is_evicted:  # Otherwise its storage would stop under it.
+            await run.during_copy(hold.begin(vm), Stage.PREPARING)
 
 
 async def hold_bystanders(run: Run, intent: RescueIntent) -> None:
     """Set maintenance mode on the resources that Pacemaker would stop or move while the VM is
     reprobed. Raises `WorkflowFailed` if a guest would stop even so."""
+    if not is_pending(require_vm(run.cluster, intent.vm)):  # None can leave before its copy ends.
+        await wait_for_departures(run)
     cluster, name = run.cluster, intent.vm
     probes = list_probe_commands(cluster, require_vm(cluster, name))
 
@@ -148,7 +155,7 @@ async def locate_bystanders(
 ) -> None:
     """Wait for the migrations of the other VMs that this rescue has put into maintenance mode, and
     have Pacemaker probe where they run."""
-    for hold in list_recorded_holds(run.entry):
+    for hold in list_remaining_holds(run):
         late = run.cluster.migration(hold.resource)  # it may have begun as the hold was written
         trip = (late.source, late.target) if late else hold.migration
         if trip is None:

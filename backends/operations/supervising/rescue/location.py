@@ -5,9 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Collection
-from contextlib import suppress
 
-from backends.analysis.moves.exclusions import list_departing
 from backends.analysis.op_history import calls, operation_key
 from backends.analysis.preconditions import unprotected
 from backends.backend import Backend
@@ -16,17 +14,17 @@ from backends.model.cluster import LOST, VM, Cluster, Fencing, Node, NodeState
 from backends.model.cluster_shell import ClusterShell, in_shell
 from backends.model.commands import history_commands
 from backends.model.commands.power_commands import confirm_fencing
-from backends.model.errors import CommandFailed, NotPermitted, Refused, WorkflowFailed
+from backends.model.errors import WorkflowFailed
 from backends.model.plan import Command
 from backends.model.replace import replace
 from backends.model.text import all_of, some_of
+from backends.operations.checks.bystanders import find_departing
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
-from backends.operations.sending.waiter import SHOWN_WITHIN_S
 from backends.operations.states import list_due_stops, require_vm, wait_until_settled
 from backends.operations.supervising.rescue.absence import (
     can_be_probed,
-    has_died,
+    forget_dead_guest,
     is_absent_everywhere,
     nodes_in_doubt,
 )
@@ -118,7 +116,8 @@ async def locate_guest(
         elif previous_places == () or await is_absent_everywhere(backend, found):
             # To start a guest that still runs somewhere would corrupt its disks. So it must be
             # found nowhere twice in a row: by two probes, or by a probe and the process lists.
-            await _clear_stale_history(run, found)
+            await require_maintenance(backend, vm)
+            await forget_dead_guest(run, vm)
             return
         await asyncio.sleep(LOOK_AGAIN_S)
     where = f"still active on {all_of(places)}" if places else "Pacemaker cannot find it anywhere"
@@ -126,31 +125,6 @@ async def locate_guest(
         f"{vm} is in maintenance mode, and {where}",
         fix="use virsh to check where it is running",
     )
-
-
-async def _clear_stale_history(run: Run, vm: VM) -> None:
-    """Delete the history that shows a dead guest as active where Pacemaker has stopped.
-
-    No refresh reaches such a node, and Pacemaker would fence it at the end of maintenance mode.
-    Raises `MaintenanceEnded`.
-    """
-    if vm.domain is None:
-        return  # Without that name, a list of processes proves nothing.
-
-    async def require_dead_guest() -> None:
-        await require_maintenance(run.backend, vm.id)
-        if not await has_died(run.backend, vm):
-            raise Refused(f"{vm.id} may still be running on {all_of(vm.nodes)}")
-
-    departed = {node.name for node in run.cluster.nodes if node.state in LOST and not node.unclean}
-    nodes = [node for node in vm.nodes if node in departed and "'" not in node]
-    if not nodes:
-        return
-    deletions = [history_commands.delete_histories([vm.id], node) for node in nodes]
-    # If the history stays, so does maintenance mode: `judge_release` objects to the fencing.
-    with suppress(Refused, NotPermitted, CommandFailed):
-        await run.after_copy(lambda _: deletions, Stage.PROBING, check=require_dead_guest)
-        await run.until(lambda now: not require_vm(now, vm.id).nodes, within_s=SHOWN_WITHIN_S)
 
 
 async def _prepare_probe(run: Run, vm: str) -> None:
@@ -304,9 +278,9 @@ async def finish_arrivals(run: Run) -> None:
 
 
 async def wait_for_departures(run: Run) -> None:
-    """Wait until the VMs of a target that can no longer keep them have left. A probe meanwhile
+    """Wait until the VMs of a node that can no longer keep them have left. A probe meanwhile
     could change where Pacemaker sends them, which would restart one that is migrating."""
-    if departing := list_departing(run.cluster):
+    if departing := await find_departing(run.backend):
         run.say(Stage.FOLLOWING, f"waiting until Pacemaker is done with {some_of(departing)}")
         await wait_until_settled(run.backend, departing)
 

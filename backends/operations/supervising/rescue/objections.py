@@ -57,6 +57,8 @@ def _why_wrong_moment(
         return f"the guest has already switched over ({migration.phase.value}): let it finish"
     source = cluster.node(migration.source)
     is_abort = mode in (RescueMode.ABORT, RescueMode.CUT)
+    if is_abort and source is not None and source.shutting_down:
+        return f"{source.name} is leaving the cluster, so {vm.id} cannot stay there: let it arrive"
     if is_abort and source is not None and source.state is NodeState.STANDBY:
         return (
             f"{source.name} is in standby: Pacemaker would migrate {vm.id} again immediately; "

@@ -13,6 +13,7 @@ from weakref import WeakKeyDictionary
 
 from backends.aio.limits import stretch
 from backends.analysis.constraints import restoring_bans
+from backends.analysis.moves.exclusions import is_vacated
 from backends.analysis.moves.outcome import is_preferred_on
 from backends.analysis.op_history import runs_on_after_failure, was_started
 from backends.analysis.preconditions import unprotected
@@ -175,7 +176,8 @@ async def _hold_vm_and_bystanders(
 async def _let_migration_end(run: Run, intent: RescueIntent, vm: VM) -> VM:
     """Wait for the migration to end, and return the VM then. Abort it first if that was
     requested."""
-    if intent.kind == RescueMode.ABORT:
+    # On a source that has just gone into standby or shuts down, the guest would lose its storage.
+    if intent.kind == RescueMode.ABORT and not is_vacated(run.cluster, intent.source):
         await end_copy(run, vm, intent.source or "")
     elif intent.kind == RescueMode.GUARD and run.supervision is not None:
         run.supervision.watch([vm.id], run)  # It aborts if the target cannot keep the VM.

@@ -6,7 +6,7 @@ A change of one resource, node or the cluster is a batch of one. The journal has
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 
 from backends.aio.limits import stretch
@@ -17,7 +17,7 @@ from backends.journal.intents import AnyChangeIntent, BatchIntent, ChangeIntent,
 from backends.model.change import Change, ChangeKind, ChangeStep, ExpectedState
 from backends.model.cluster import LOST, Cluster, Failure
 from backends.model.commands.edit_marks import together
-from backends.model.effects import meta_changed_by
+from backends.model.effects import meta_changed_by, probed_by
 from backends.model.errors import (
     CommandFailed,
     NotPermitted,
@@ -27,13 +27,17 @@ from backends.model.errors import (
     WorkflowFailed,
 )
 from backends.model.plan import Action, Command
+from backends.model.replace import replace
 from backends.model.resources import Resource
 from backends.model.text import all_of
 from backends.operations.checks.bystanders import is_active
 from backends.operations.progress import Stage
 from backends.operations.sending.run import Run
-from backends.operations.states import is_busy, is_calm, wait_until_settled
-from backends.operations.supervising.rescue.absence import list_past_fencings
+from backends.operations.states import is_busy, is_calm, require_vm, wait_until_settled
+from backends.operations.supervising.rescue.absence import (
+    has_died,
+    list_past_fencings,
+)
 from backends.operations.supervising.rescue.location import FENCED_WITHIN_S
 from backends.operations.workflows.change import messages
 from backends.operations.workflows.change.pins import (
@@ -129,6 +133,9 @@ async def run_steps(
     affected = {each.vm for each in changes if each.vm}
     proven, sent = changes, {*sent}
     missed: set[str] = set()
+    awaited = {step.until for step in changes[0].steps if step.bystander is None}
+    if {ExpectedState.IN_MAINTENANCE, ExpectedState.PROBED} <= awaited:
+        run.supervisor.probed.update(filter(before.vm, affected))
     async with removing_pins_on_failure(run):
         for number in range(len(changes[0].steps)):
             if number in done:
@@ -244,6 +251,7 @@ async def _send_later_step(
             with suppress(Refused):
                 return await _send_commands(run, commands)
             await run.until(is_calm, within_s=FENCED_WITHIN_S)
+            await run.supervisor.wait_for_rescues()
         return await _send_commands(run, commands)
     except (Refused, NotPermitted, CommandFailed) as error:
         if is_single and isinstance(error, CommandFailed):
@@ -264,7 +272,14 @@ async def _send_commands(
         [command] = commands  # A batch has only edits of the CIB.
         await run.on_node(command, Stage.CHANGING)
         return ()
-    return await run.change(lambda now: pin_stops(now, commands, pinned), Stage.CHANGING)
+
+    def list_commands(now: Cluster) -> Iterable[Command]:
+        for name, _ in probed_by(commands):
+            if name in run.supervisor.probed and not require_vm(now, name).maintenance:
+                raise Refused(f"{name} is out of maintenance mode, so a probe could restart it")
+        return pin_stops(now, commands, pinned)
+
+    return await run.change(list_commands, Stage.CHANGING)
 
 
 # Proving a step
@@ -296,7 +311,10 @@ async def _prove(
     async def attend_to_failures() -> None:
         """Wait for the recovery of failed migrations. Raise `WorkflowFailed` if a single start has
         failed, and Pacemaker tries no other node."""
+        nonlocal waiting
         await run.supervisor.wait_for_rescues()
+        if is_single and await _has_died_unprobed(run, first.vm, step):
+            waiting = []
         if is_single and is_final_start:
             await _require_next_try(run, first, failed_before)
 
@@ -334,6 +352,15 @@ def _is_probe_missed(cluster: Cluster, change: ChangeIntent, step: ChangeStep) -
     has_left = node.state in LOST and not node.unclean
     is_unanswered = has_left and not _has_reached_outcome(cluster, change, step)
     return is_unanswered and is_active(cluster, change.vm)
+
+
+async def _has_died_unprobed(run: Run, name: str, step: ChangeStep) -> bool:
+    """Return whether Pacemaker has been stopped on the node of this probe, and the guest has no
+    process there. That answers the probe."""
+    vm, node = run.cluster.vm(name), run.cluster.node(step.node)
+    if step.until != ExpectedState.PROBED or vm is None or node is None or node.state not in LOST:
+        return False
+    return vm.domain is not None and await has_died(run.backend, replace(vm, nodes=(node.name,)))
 
 
 def _has_reached_outcome(cluster: Cluster, intent: ChangeIntent, step: ChangeStep) -> bool:

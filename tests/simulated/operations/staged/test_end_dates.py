@@ -74,9 +74,9 @@ async def test_a_colleagues_maintenance_mode_outlasts_the_date(tmp_path, has_exp
 @virtually
 async def test_the_hold_of_a_guest_that_is_found_nowhere_gets_no_date(tmp_path):
     async with calm() as backend:
-        async with holding(backend, tmp_path):
-            node = found(backend, "web2").node
-            backend.world.stop_pacemaker(node)
+        async with holding(backend, tmp_path) as run:
+            await run.during_copy(resource_commands.hold("web2", "web2"), Stage.GUARDING)
+            backend.world.stop_pacemaker(found(backend, "web2").node)
             await until(lambda: not backend.cluster.records[0].until, "no date", within_s=600)
         await pass_an_hour(backend)
         assert is_held(backend)
@@ -139,6 +139,6 @@ async def test_a_block_keeps_its_date_unless_the_target_has_stale_data(backend, 
 
 
 async def test_the_hold_of_a_guest_whose_probes_have_found_nothing_gets_no_date(backend, tmp_path):
-    async with holding(backend, tmp_path):
+    async with holding(backend, tmp_path, resource_commands.hold("web1", "web1")):
         backend.show(lambda now: with_vm(now, "web2", **STOPPED))
-        await until(lambda: not backend.cluster.records[0].until, "no date")
+        await until(lambda: not all(each.until for each in backend.cluster.records), "no date")

@@ -10,7 +10,7 @@ from backends.model.cluster import Fencing, NodeState, Operation
 from backends.model.commands import history_commands
 from backends.model.errors import WorkflowFailed
 from backends.model.replace import replace
-from backends.operations.supervising.rescue import location
+from backends.operations.supervising.rescue import absence, location
 from backends.operations.supervising.rescue.absence import is_absent_everywhere
 from backends.operations.supervising.rescue.location import MaintenanceEnded
 from support.operations.rescues import GUARDED, STARTED, is_waiting, raising, web1
@@ -152,7 +152,7 @@ async def test_history_of_a_dead_guest_is_deleted_only_on_a_node_that_left_clean
 
 async def test_history_of_a_dead_guest_stays_on_a_node_that_has_just_rejoined(backend, run):
     backend.cluster, backend.guest_on = GUARDED, []
-    await location._clear_stale_history(run, web1(backend))
+    await absence.forget_dead_guest(run, "web1")
     assert not backend.sent
 
 
