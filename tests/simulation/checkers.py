@@ -6,7 +6,9 @@ import re
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from backends.clusters.simulated import scheduler
 from backends.clusters.simulated.state import Guest, State
+from simulation.clusters import DISKS
 from simulation.downtime import list_held_down
 from simulation.excuses import Limit, Reason
 from simulation.exit_codes import check_exit_code
@@ -61,8 +63,29 @@ def _excuse_write(
         return Reason.CONSENT
     if _is_withdrawal(state, changed):
         return Reason.WITHDRAWAL
+    if not state.hosts[copied.activity.target].can_host and _is_storage_hold(changed):
+        return Reason.RESCUE
+    if _is_eviction(trial, changed):
+        return Reason.EVICTION
     troubled = find_tied(state, filter(trial.referee.is_troubled, state.guests))
     return Reason.RESCUE if troubled and find_owners(state, changed) <= troubled else None
+
+
+def _is_storage_hold(changed: set[str]) -> bool:
+    """Tell whether a write only holds the storage, and moves the end dates on."""
+    return all(DISKS in each or each.startswith("date_expression") for each in changed)
+
+
+def _is_eviction(trial: Trial, changed: set[str]) -> bool:
+    """Tell whether a write only ends the holds of VMs that are dead, or that Pacemaker then takes
+    off their nodes. With its dependents' holds, a VM's block gets another date."""
+    state = trial.state
+    released = find_owners(state, [each for each in changed if "name=maintenance" in each])
+    others = {each for each in changed if not find_owners(state, [each]) <= released}
+    if not released or any(not each.startswith(("date_expression", "rule")) for each in others):
+        return False
+    leaving = {each.resource for each in scheduler.decide(state, scheduler.present(state))}
+    return all(vm in leaving or not state.guests[vm].runs_on for vm in released)
 
 
 def _is_withdrawal(state: State, changed: set[str]) -> bool:

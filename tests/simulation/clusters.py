@@ -21,7 +21,8 @@ WITH_DEPENDENT, WITHOUT_DEPENDENT = PLAIN_SEEDS = (0, 1)
 """The clusters on which every single disturbance is tried. Nothing in them is left to chance."""
 STAYING = "vault"
 """The sixth VM of every 16th cluster. It has to stay on the source, whose storage it uses."""
-_DISKS = "shared-storage"
+DISKS = "shared-storage"
+"""A clone whose stop kills the guests that still use it."""
 _OVERLAY = "/srv/overlay.qcow2"
 _OVERLAY_DISK = (
     "<disk type='file' device='disk'><driver name='qemu' type='qcow2' cache='none'/>"
@@ -60,6 +61,9 @@ def build(seed: int, now: float, *, is_outage: bool = False) -> tuple[World, Rol
         state.guests[OTHER].on_fail = state.guests[OTHER].migrate_from_on_fail = None
     else:
         _draw_traits(state, chance)
+    if seed in PLAIN_SEEDS or (seed % 2 == 0 and state.clones[DISKS] == {*state.hosts}):
+        for guest in state.guests.values():
+            guest.needs = () if is_outage else (DISKS,)
     connect_replicas(state)
     world = World(state)
     by_hand(world, f"crm_resource -r {STOPPED} -m -p target-role -v Stopped")
@@ -111,9 +115,9 @@ def _draw_traits(state: State, chance: random.Random) -> None:
 def _add_staying_vm(world: World, node: str, kind: int) -> None:
     """Add a VM that is in maintenance mode (0), unmanaged (1), or blocked (2)."""
     state = world.state
-    guest = Guest(STAYING, STAYING, 1, 256 * MiB, 5, 2 * MiB, 64 * MiB, needs=(_DISKS,))
+    guest = Guest(STAYING, STAYING, 1, 256 * MiB, 5, 2 * MiB, 64 * MiB, needs=(DISKS,))
     guest.preferences, guest.on_fail = {node: 50}, "block"
-    state.guests[STAYING], state.clones[_DISKS] = guest, frozenset(state.hosts)
+    state.guests[STAYING], state.clones[DISKS] = guest, frozenset(state.hosts)
     state.touch(guest)
     state.configured()
     world.live_through(iter([_SETTLED_S]))

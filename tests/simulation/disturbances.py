@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from enum import Enum, StrEnum, auto
+from itertools import takewhile
 from typing import TYPE_CHECKING
 
 from backends.clusters.simulated.state import MiB, Stage
-from simulation.clusters import split_replicas
+from backends.model.replace import replace
+from simulation.clusters import DISKS, NAMES, split_replicas
 from simulation.obstacles import ORDERS, VMFERRY
 from simulation.witness import copying
 
@@ -17,6 +19,7 @@ if TYPE_CHECKING:
     from simulation.trial import Trial
 
 BACK_AFTER_S = 60.0
+_NODES = ("alpha", "bravo", "charlie", "delta")
 _NODE_ROLES = ("source", "target", "dc", "third")
 _MOVE_OTHER = "crm_resource --move -r {other} -N {target}"
 
@@ -59,6 +62,8 @@ class Disturbance:
     """Whether an evacuation still has to move the VMs that it does not touch."""
     shares_moment: bool = False
     """Whether the next disturbance of a case may come at the same moment."""
+    aim: str | None = None
+    """The VM or node at which it is aimed. It fits only while the operation exposes that."""
 
 
 def _always(_trial: Trial, _moment: Moment) -> bool:
@@ -116,7 +121,12 @@ def _stall(trial: Trial) -> None:
 
 
 def _node(trial: Trial, role: str) -> str:
-    return (trial.state.dc or "alpha") if role == "dc" else getattr(trial.roles, role)
+    """Return the node that has this role, or this name."""
+    return (trial.state.dc or "alpha") if role == "dc" else getattr(trial.roles, role, role)
+
+
+def _mention(role: str) -> str:
+    return f"{{{role}}}" if role in _NODE_ROLES else role
 
 
 def _dies(role: str) -> Disturbance:
@@ -128,11 +138,11 @@ def _dies(role: str) -> Disturbance:
         asyncio.get_running_loop().call_later(BACK_AFTER_S, trial.boot, node)
 
     def fits(trial: Trial, moment: Moment) -> bool:
-        earlier = _NODE_ROLES[: _NODE_ROLES.index(role)]
+        earlier = takewhile(lambda each: each != role, _NODE_ROLES)
         is_new = all(_node(trial, role) != _node(trial, each) for each in earlier)
         return moment is not Moment.SENDING and is_new
 
-    return Disturbance(strike, Blame.ITS_OWN, fits, f"{{{role}}}")
+    return Disturbance(strike, Blame.ITS_OWN, fits, _mention(role))
 
 
 def _silent(role: str) -> Disturbance:
@@ -141,7 +151,7 @@ def _silent(role: str) -> Disturbance:
         trial.world.stop_libvirt(node)
         asyncio.get_running_loop().call_later(BACK_AFTER_S, trial.world.start_libvirt, node)
 
-    return Disturbance(strike, Blame.ITS_OWN, touches=f"{{{role}}}")
+    return Disturbance(strike, Blame.ITS_OWN, touches=_mention(role))
 
 
 def _leaves(role: str) -> Disturbance:
@@ -153,7 +163,18 @@ def _leaves(role: str) -> Disturbance:
         loop = asyncio.get_running_loop()
         loop.call_later(BACK_AFTER_S, trial.bring_back, node, world.start_pacemaker)
 
-    return Disturbance(strike, Blame.ITS_OWN, touches=f"{{{role}}}")
+    return Disturbance(strike, Blame.ITS_OWN, touches=_mention(role))
+
+
+def _reboots(node: str) -> Disturbance:
+    """Reboot a node in good order. The guests that Pacemaker leaves there end with it."""
+
+    def strike(trial: Trial) -> None:
+        _leaves(node).strike(trial)
+        host = trial.state.hosts[node]
+        host.is_rebooting = host.shutting_down
+
+    return Disturbance(strike, Blame.ITS_OWN, touches=node)
 
 
 def _stop_services(trial: Trial) -> None:
@@ -216,21 +237,23 @@ def _take_snapshot(trial: Trial) -> None:
         trial.witness.overlays.add((trial.roles.vm, boot))
 
 
-def _can_back_up(trial: Trial, moment: Moment) -> bool:
-    guest = trial.state.all_guests[trial.roles.vm]
-    waits = guest.activity is not None and guest.activity.stage is Stage.WAITING
-    is_idle = (guest.activity is None or waits) and guest.orphaned_copy is None
-    return moment is not Moment.SENDING and is_idle and bool(guest.runs_on)
+def _backs_up(vm: str) -> Disturbance:
+    def fits(trial: Trial, moment: Moment) -> bool:
+        guest = trial.state.all_guests[trial.fill(vm)]
+        waits = guest.activity is not None and guest.activity.stage is Stage.WAITING
+        is_idle = (guest.activity is None or waits) and guest.orphaned_copy is None
+        return moment is not Moment.SENDING and is_idle and bool(guest.runs_on)
 
-
-def _back_up(trial: Trial) -> None:
-    def set_job(job: str | None) -> None:
-        guest = trial.state.all_guests[trial.roles.vm]
+    def set_job(trial: Trial, job: str | None) -> None:
+        guest = trial.state.all_guests[trial.fill(vm)]
         guest.job = job
         trial.state.touch(guest)
 
-    set_job("Backup")
-    asyncio.get_running_loop().call_later(BACK_AFTER_S, set_job, None)
+    def strike(trial: Trial) -> None:
+        set_job(trial, "Backup")
+        asyncio.get_running_loop().call_later(BACK_AFTER_S, set_job, trial, None)
+
+    return Disturbance(strike, Blame.ITS_OWN, fits, vm, spares_others=True)
 
 
 def _interrupt_twice(trial: Trial) -> None:
@@ -254,9 +277,33 @@ def _guest_ends(vm: str) -> Disturbance:
     return Disturbance(_type(f"virsh destroy {vm}"), Blame.ITS_OWN, touches=vm)
 
 
-def _stop_other(trial: Trial) -> None:
-    trial.type_by_hand("crm_resource -r {other} -m -p target-role -v Stopped")
-    trial.referee.expect_stop(trial.roles.other)
+def _stops(vm: str) -> Disturbance:
+    def strike(trial: Trial) -> None:
+        trial.type_by_hand(f"crm_resource -r {vm} -m -p target-role -v Stopped")
+        trial.referee.expect_stop(trial.fill(vm))
+
+    return Disturbance(strike, Blame.ITS_OWN, _always, vm)
+
+
+def _sends_away(vm: str, line: str) -> Disturbance:
+    """`line` may name the node where the VM is as `{here}`, and another one as `{there}`."""
+
+    def strike(trial: Trial) -> None:
+        here, roles = trial.witness.last_nodes[vm], trial.roles
+        there = next(each for each in (roles.third, roles.target, roles.source) if each != here)
+        typed = trial.fill(line, here=here, there=there)
+        (trial.type_by_hand if line.startswith("crm_") else trial.type_beside)(typed)
+
+    return Disturbance(
+        strike, Blame.ITS_OWN if line.startswith("crm_") else Blame.NOTHING, touches=vm
+    )
+
+
+def _stop_storage(trial: Trial) -> None:
+    trial.type_by_hand(f"crm_resource -r {DISKS} -m -p target-role -v Stopped")
+    for guest in trial.state.guests.values():
+        if DISKS in guest.needs:
+            trial.referee.expect_stop(guest.id)
 
 
 def _overtaken(trial: Trial) -> None:
@@ -303,10 +350,10 @@ DISTURBANCES = {
     "replica-stale": Disturbance(_split, Blame.ITS_OWN, touches="{vm}"),
     "replica-lures": Disturbance(_lure, Blame.ITS_OWN, touches="{vm}"),
     "snapshot-taken": Disturbance(_take_snapshot, Blame.ITS_OWN, _at(Moment.PLANNED)),
-    "backup-begins": Disturbance(_back_up, Blame.ITS_OWN, _can_back_up, "{vm}", spares_others=True),
+    "backup-begins": _backs_up("{vm}"),
     "hand-adds-order": Disturbance(_add_order, Blame.ITS_OWN, _at(Moment.PLANNED), ORDERS),
     "hand-brings-other": _by_hand("crm_resource --move -r {other} -N {source}", "{other}"),
-    "hand-stops-other": Disturbance(_stop_other, Blame.ITS_OWN, _always, "{other}"),
+    "hand-stops-other": _stops("{other}"),
     "hand-moves-it": _by_hand("crm_resource --move -r {vm} -N {third}", "{vm}"),
     "hand-bans-it": _by_hand("crm_resource --ban -r {vm} -N {target}", "{vm}"),
     "hand-edits-it": _by_hand("crm_resource -r {vm} -m -p allow-migrate -v false", "{vm}"),
@@ -319,3 +366,43 @@ DISTURBANCES = {
     "vmferry-clears-it": _by_vmferry("clear {vm}", "{vm}"),
     "vmferry-moves-other": _by_vmferry("migrate {other} {target}", "{other}"),
 }
+
+
+def _aim_at_node(node: str) -> dict[str, Disturbance]:
+    return {
+        "hand-standby": _by_hand(f"crm_standby -N {node} -v on", node),
+        "vmferry-evacuates": _by_vmferry(f"evacuate {node}", node),
+        "node-reboots": _reboots(node),
+        "node-leaves": _leaves(node),
+        "node-silent": _silent(node),
+        "node-dies": _dies(node),
+    }
+
+
+def _aim_at_vm(vm: str) -> dict[str, Disturbance]:
+    return {
+        "guest-off": _guest_ends(vm),
+        "backup-begins": _backs_up(vm),
+        "hand-moves": _sends_away(vm, f"crm_resource --move -r {vm} -N {{there}}"),
+        "hand-bans": _sends_away(vm, f"crm_resource --ban -r {vm} -N {{here}}"),
+        "hand-stops": _stops(vm),
+        "hand-edits": _by_hand(f"crm_resource -r {vm} -m -p allow-migrate -v false", vm),
+        "hand-maintenance": _by_hand(f"crm_resource -r {vm} -m -p maintenance -v true", vm),
+        "vmferry-moves": _sends_away(vm, f"migrate {vm} {{there}}"),
+        "vmferry-aborts": _by_vmferry(f"abort {vm}", vm),
+        "vmferry-clears": _by_vmferry(f"clear {vm}", vm),
+    }
+
+
+def _list_aimed() -> Iterator[tuple[str, Disturbance]]:
+    for aims, make in ((_NODES, _aim_at_node), (NAMES, _aim_at_vm)):
+        for aim in aims:
+            yield from (
+                (f"{name}:{aim}", replace(each, aim=aim)) for name, each in make(aim).items()
+            )
+    stop = Disturbance(_stop_storage, Blame.ITS_OWN, _always, " ".join(NAMES), aim=DISKS)
+    yield f"hand-stops:{DISKS}", stop
+
+
+AIMED = dict(_list_aimed())
+"""Each act and each mishap again, for each node and VM: `hand-standby:charlie`."""

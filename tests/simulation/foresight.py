@@ -69,6 +69,15 @@ def without_temporary_settings(present: Witness) -> Witness:
     return other
 
 
+def without_holds(present: Witness, vms: Iterable[str]) -> Witness:
+    """Return the witness of a copy of the world in which these VMs are out of maintenance mode."""
+    other = present.copy()
+    for vm in vms:
+        other.state.guests[vm].maintenance = False
+    other.state.unsettled = True
+    return other
+
+
 def list_due_migrations(state: State) -> set[tuple[str, str | None]]:
     """Return the VMs that the scheduler wants to migrate now, with their targets."""
     actions = scheduler.decide(state, scheduler.present(state))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import cached_property, partial
@@ -11,11 +11,12 @@ from backends.clusters.simulated import World
 from backends.clusters.simulated.state import State
 from backends.clusters.simulated.temporary import EXPIRED
 from backends.model.replace import replace
-from simulation.excuses import Excuse, Ledger, Limit, Reason
+from simulation.excuses import GRACE_S, Excuse, Ledger, Limit, Reason
 from simulation.foresight import (
     GUARDS_WITHIN_S,
     foresee,
     list_due_migrations,
+    without_holds,
     without_temporary_settings,
 )
 from simulation.witness import (
@@ -32,10 +33,12 @@ from simulation.witness import (
     is_disabled,
     is_held,
     is_migrating,
+    list_holds,
 )
 
 ABORTS_WITHIN_S = 1.5
 """vmferry asks DRBD about once a second during a copy."""
+RELEASES_WITHIN_S = GUARDS_WITHIN_S + BLIND_S
 
 
 @dataclass
@@ -78,6 +81,8 @@ class Referee:
         """For harm that no single event brings, such as the stops that `--within` accepts."""
         self.is_abandoned: Callable[[], bool] = lambda: False
         """Whether vmferry has left its operation unfinished, and nobody has come back."""
+        self.releases = ""
+        """The VM whose resource the operation removes."""
         self._causes: list[_Cause] = []
         self._blocked: dict[str, set[str]] = {}
         """The VMs that were blocked at the last look, with their enabled dependents."""
@@ -86,9 +91,13 @@ class Referee:
         self._down_at: dict[str, float] = {}
         self._planned_on: list[State] = []
         self._failed: set[str] = set()
+        self._owed_to_holds: set[Harm] = set()
+        """The harm to held guests that the bare command would spare them."""
         self._events: list[_Event] = []
         self._preventable: list[tuple[float, Excuse]] = []
         """The harm that vmferry has to prevent, and by when it has to act."""
+        self._releases: list[tuple[float, Excuse]] = []
+        """Likewise, the harm that it has to prevent by ending a hold."""
 
     def look(self) -> list[str]:
         """Return the new harm that has no excuse. Call it after every change of the world."""
@@ -107,7 +116,8 @@ class Referee:
         self._note(str(harm))
         if self._ledger.accept(self.find_standing_excuse(harm), str(harm)):
             return True
-        if harm.what in AGGRAVATIONS and self._was_accident(harm._replace(what=STOPPED)):
+        is_aggravation = harm.what in AGGRAVATIONS and harm not in self._owed_to_holds
+        if is_aggravation and self._was_accident(harm._replace(what=STOPPED)):
             return True  # Only a consent depends on the kind of stop.
         if (excuse := self._ledger.redeem(harm)) is None:
             if self._has_restarted_in_place(harm):
@@ -253,11 +263,46 @@ class Referee:
         for vm, target in list_due_migrations(state):
             if self.own_migrations.get(vm, target) != target:
                 del self.own_migrations[vm]
+        owed = self._judge_holds(name, before)
         future = self._excuse_future(
-            Reason.UNPREVENTABLE, name, lambda: {*self._list_due(before), *list_own_faults()}
+            Reason.UNPREVENTABLE, name, lambda: {*self._list_due(before), *list_own_faults()}, owed
         )
         if before.state.quorum and not (state.quorum and future.state.quorum):
             self._excuse_stops(Reason.NO_QUORUM, name, state.guests, lambda: not state.quorum)
+
+    def _judge_holds(self, event: str, before: Witness) -> set[Harm]:
+        """Return the harm that an event does to held guests, but not after the bare command. It has
+        an excuse only if no vmferry could end the hold in time."""
+        now, holds = self._state.now, list_holds(self._state)
+        if not holds:
+            return set()
+        coming = {h: at for h, at in foresee(self._witness).harms.items() if h.victim in holds}
+        owed = coming.keys() - _list_bare_harms(self._witness) if coming else set()
+        self._owed_to_holds |= owed
+        for harm in sorted(owed):
+            excuse = Excuse(Limit.LATE_RELEASE, event, harm, coming[harm])
+            deadline = now + RELEASES_WITHIN_S
+            if self.is_abandoned() or self._must_stay_held(harm.victim, holds):
+                self._ledger.grant(excuse)
+            else:
+                self._ledger.grant(replace(excuse, due_at=deadline - GRACE_S))
+                self._releases.append((deadline, excuse))
+
+        # Without its hold, a bystander may be stopped in good order. That is the event's doing.
+        bystanders, own = [vm for vm, cause in holds.items() if cause != vm], self.own_migrations
+        unheld = foresee(without_holds(self._witness, bystanders), guarded=own).harms
+        if delayed := {each for each in unheld if each.victim in bystanders}:
+            delayed -= foresee(without_holds(before, bystanders), guarded=own).harms.keys()
+        for harm in sorted(delayed - owed):
+            lasts = partial(self._is_delayed, harm.victim)
+            self._ledger.grant(Excuse(Reason.ONLY_DELAYED, event, harm, unheld[harm], lasts))
+        return owed
+
+    def _must_stay_held(self, vm: str, holds: dict[str, str]) -> bool:
+        """Tell whether the end of the VM's own hold would reboot its guest as well: it guards a
+        migration, its probe has not answered yet, or its resource is being removed."""
+        is_busy = self._state.guests[vm].activity is not None or self.is_troubled(vm)
+        return holds[vm] == vm and (is_busy or vm == self.releases)
 
     @contextmanager
     def executing(
@@ -276,6 +321,7 @@ class Referee:
         due = list_due_migrations(state)
         held = {vm for vm, guest in state.guests.items() if is_held(state, guest)}
         yield
+        self._excuse_releases(before)
         begun = list_due_migrations(state) - due
         for vm, target in begun:
             if vm not in held or state.records.get(vm):  # else a hold has only delayed it
@@ -294,6 +340,21 @@ class Referee:
         if unseen and before.state.version != state.version:
             self._excuse_future(Limit.RACE, unseen[0].name, list_other_harm)
 
+    def _excuse_releases(self, before: Witness) -> None:
+        """Excuse the stop of a guest that would have died in the hold which a command has ended, if
+        the bare command would not have spared it either."""
+        released = list_holds(before.state).keys() - list_holds(self._state).keys()
+        stops = {Harm(vm, STOPPED, before.boots[vm]) for vm in released if before.boots[vm]}
+        stops = {each for each in stops if self._has_lost_its_place(each.victim)}
+        for harm in sorted(filter(self._is_bare_harm, stops)):
+            if harm in foresee(before).harms:
+                lasts = partial(self._is_delayed, harm.victim)
+                self._excuse_stops(Reason.ONLY_DELAYED, "a release", [harm.victim], lasts)
+
+    def _has_lost_its_place(self, vm: str) -> bool:
+        nodes = self._state.all_guests[vm].runs_on
+        return not all(self._state.hosts[node].can_host for node in nodes)
+
     def expect_stop(self, vm: str) -> None:
         """Excuse the stop that a colleague has asked for, even if a hold delays it."""
         lasts = partial(self._is_delayed, vm)
@@ -306,6 +367,10 @@ class Referee:
             if self._state.now <= deadline and self._is_bare_harm(excuse.harm):
                 self._ledger.grant(replace(excuse, reason=Reason.BARE_HARM))
         self._preventable.clear()
+        for deadline, excuse in self._releases:
+            if self._state.now <= deadline:
+                self._ledger.grant(excuse)
+        self._releases.clear()
 
     def _list_due(self, present: Witness) -> set[Harm]:
         """Return the harm that would come even with guards."""
@@ -315,7 +380,11 @@ class Referee:
         return harms
 
     def _excuse_future(
-        self, reason: Reason | Limit, event: str, list_other_harm: Callable[[], Iterable[Harm]]
+        self,
+        reason: Reason | Limit,
+        event: str,
+        list_other_harm: Callable[[], Iterable[Harm]],
+        owed_to_holds: Collection[Harm] = (),
     ) -> Witness:
         """Excuse the coming harm, except what has another cause or can be prevented."""
         now, future = self._state.now, foresee(self._witness)
@@ -329,7 +398,7 @@ class Referee:
         guarded = foresee(self._witness, guarded=own) if own else future
         for harm, at in future.harms.items():
             is_immediate = at == now and harm.what in (STOPPED, CUT_OFF, FENCED)
-            if harm in other and not is_immediate:
+            if harm in owed_to_holds or (harm in other and not is_immediate):
                 continue
             stop = harm._replace(what=STOPPED)
             if harm.what == CONDEMNED and stop in future.harms and stop in guarded.harms:

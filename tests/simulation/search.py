@@ -12,6 +12,7 @@ from simulation import trial
 from simulation.board_trial import BoardTrial
 from simulation.caching import cache_pure_functions
 from simulation.clusters import PLAIN_SEEDS, WITH_DEPENDENT
+from simulation.disturbances import AIMED
 from simulation.drops import DROPS
 from simulation.operations import DRAWN, OPERATIONS
 from simulation.outage_trial import OutageTrial
@@ -35,6 +36,7 @@ _LATER_BY = 12
 """About as many moments as a recovery has."""
 _SEEDS_PER_OUTAGE = 9
 _SEEDS_PER_VISIT = 7
+_SEEDS_PER_AIM = 3
 _PLAN = 1
 """The number of the moment at which the plan is shown."""
 _CHANGES_AND_FAILURES = (
@@ -154,11 +156,13 @@ def seeded(seed: int, names: Iterable[str] = DRAWN) -> Result:
     chance = random.Random(seed)
     operation = choose_operation(chance, names)
     possible = _moments(operation)
-    kinds = sorted({name for name, _ in possible})
+    kinds = sorted({name for name, _ in possible} - AIMED.keys())
     strikes = [
         chance.choice([each for each in possible if each[0] == kind])
         for kind in chance.choices(kinds, k=chance.choice((2, 3, 3, 4)))
     ]
+    if seed % _SEEDS_PER_AIM == 0 and (aimed := [each for each in possible if each[0] in AIMED]):
+        strikes[0] = chance.choice(aimed)
     first, *others = sorted(strikes, key=itemgetter(1))
     later = ((name, at + chance.choice((0, chance.randint(0, _LATER_BY)))) for name, at in others)
     return run(Case(seed, operation, (first, *later)))

@@ -59,9 +59,19 @@ FAULTS = {
         "web1 ran twice",
     ),
     "the hold of a VM on a lost node stays": (
-        {"operations.supervising.vm.SupervisedVM._list_futile_holds": lambda *_: []},
+        {"operations.supervising.holds._recover_down": _nothing},
         "migrate-long third-dies",
         "a hold kept app1 down",
+    ),
+    "a hold outlasts the standby of its node": (
+        {"operations.supervising.supervisor.Supervisor._tend_holds": lambda _: None},
+        "migrate-long hand-standby:charlie",
+        "app1 was ended without a shutdown",
+    ),
+    "a hold outlasts its storage": (
+        {"operations.supervising.holds.find_evicted": _find_none},
+        "migrate-long hand-stops:shared-storage",
+        "app1 was ended without a shutdown",
     ),
     "a migration is not protected": (
         {"operations.checks.safeguards.list_overrides": lambda *_: ()},

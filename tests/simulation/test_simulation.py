@@ -9,7 +9,7 @@ import sys
 import pytest
 
 from backends.model.replace import replace
-from simulation.disturbances import DISTURBANCES, Blame
+from simulation.disturbances import AIMED, DISTURBANCES, Blame
 from simulation.drops import DROPS
 from simulation.known import KNOWN_COMPLAINTS, list_known_complaints
 from simulation.operations import OPERATIONS
@@ -75,6 +75,8 @@ QUICK = {
         *("hand-overtakes", "vmferry-aborts-it", "vmferry-moves-other", "copy-fails"),
     ),
     "migrate-again": ("hand-overtakes",),
+    "migrate-long": ("hand-standby:charlie", "node-reboots:charlie", "guest-off:app1"),
+    "refresh": ("hand-standby:alpha", "node-reboots:alpha"),
     "evacuate": ("replica-lures",),
 }
 """`make test-simulation` has all the others."""
@@ -93,6 +95,11 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
 @pytest.mark.parametrize(
     "case",
     [
+        "0 abort node-reboots:alpha@4",
+        "0 abort hand-standby:bravo@14",
+        "0 abort hand-stops:shared-storage@19",
+        "0 migrate-tied hand-standby:bravo@10",
+        "0 prefer hand-stops:shared-storage@5",
         "0 rolling-reboot hand-bans-it@1",
         "0 rolling-reboot target-leaves@32",
         "0 migrate-keep replica-lures@1",
@@ -287,6 +294,19 @@ def test_each_disturbance_has_its_moments() -> None:
     lines = ("0 migrate", "1 migrate", "1 evacuate operator-hesitates@1 hand-brings-other@1")
     fitting = {name for line in lines for name, _ in run(Case.parse(line)).possible}
     assert set(DISTURBANCES) - fitting == set()
+
+
+@pytest.mark.parametrize(
+    ("operation", "aims"),
+    [
+        ("migrate-long", {"web1", "app1", "alpha", "bravo", "charlie", "shared-storage"}),
+        ("evacuate-many", {"web1", "web2", "app1", "db", "alpha", "bravo", "charlie"}),
+    ],
+)
+def test_each_act_is_aimed_at_what_an_operation_holds_or_queues(operation, aims) -> None:
+    fitting = {name for name, _ in run(Case(0, operation)).possible if name in AIMED}
+    assert {AIMED[name].aim for name in fitting} == aims
+    assert {name.partition(":")[0] for name in fitting} == {n.partition(":")[0] for n in AIMED}
 
 
 @pytest.mark.parametrize("seed", sized([1, 2, 3, 4], quick=[1]))

@@ -23,7 +23,15 @@ from backends.model.replace import replace
 from simulation import checkers, clusters
 from simulation.conduct import Conduct
 from simulation.connection import ERROR, Connection
-from simulation.disturbances import BACK_AFTER_S, DISTURBANCES, Blame, Disturbance, Moment, Query
+from simulation.disturbances import (
+    AIMED,
+    BACK_AFTER_S,
+    DISTURBANCES,
+    Blame,
+    Disturbance,
+    Moment,
+    Query,
+)
 from simulation.downtime import Downtime, Start, judge_start, list_held_down
 from simulation.excuses import Ledger
 from simulation.failover import check_failover, find_next_date, list_out_of_sight
@@ -39,6 +47,7 @@ from simulation.witness import (
     Witness,
     copying,
     doings,
+    find_exposed,
     find_owners,
     get_id,
     is_changing,
@@ -113,6 +122,7 @@ class Trial:
         self.ledger = Ledger(self.state, self.result.excuses, self._note)
         self.referee = Referee(self.witness, self.ledger, self._note)
         self.referee.is_abandoned = lambda: self.is_abandoned
+        self.referee.releases = self.operation.releases
         self.main: Process | None = None
         self.conduct: dict[Process, Conduct] = {}
         self.interrupted: set[Process] = set()
@@ -339,7 +349,8 @@ class Trial:
             return
         self._moment += 1
         self._note(f"@{self._moment} {text}")
-        fitting = [name for name, each in self.disturbances.items() if each.fits(self, moment)]
+        disturbances = self.disturbances | self._aim()
+        fitting = [name for name, each in disturbances.items() if each.fits(self, moment)]
         self.result.possible += ((name, self._moment) for name in fitting)
         for name, at in [*self._due]:
             if at <= self._moment and name in fitting:
@@ -347,9 +358,19 @@ class Trial:
                 case = self.result.case
                 self.result.case = case._replace(strikes=(*case.strikes, (name, self._moment)))
                 self._note(f"!! {name}")
-                self._strike(name, self.disturbances[name])
-                if not self.disturbances[name].shares_moment:
+                self._strike(name, disturbances[name])
+                if not disturbances[name].shares_moment:
                     break
+
+    def _aim(self) -> dict[str, Disturbance]:
+        """Return the disturbances for each node and VM that the operation holds, bans or queues."""
+        if self.is_outage:
+            return {}
+        plans = (plan for conduct in self.conduct.values() for plan in conduct.plans)
+        actions = (action for plan in plans for action in plan.get("actions", ()))
+        moving = {each["resource"] for each in actions if each["source"] and each["target"]}
+        exposed = find_exposed(self.state, moving - self.witness.moved)
+        return {name: each for name, each in AIMED.items() if each.aim in exposed}
 
     def _strike(self, name: str, disturbance: Disturbance) -> None:
         copied = next((guest.id for guest in copying(self.state)), "")
@@ -514,6 +535,7 @@ class Trial:
                 for each in self._before & before - after:
                     if " id=cli-" in each and find_owners(self.state, [each]) <= {*process.words}:
                         self._given_up.add(each)
+                self.set_by_hand |= {each for each in after - before if "name=standby" in each}
             moved = set(filter(self._is_colleagues_maintenance, after - before))
             self.set_by_hand |= moved
             self.set_by_vmferry |= after - before - moved

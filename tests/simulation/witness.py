@@ -209,6 +209,29 @@ def is_held(state: State, guest: Guest) -> bool:
     return guest.maintenance or guest.blocked or state.maintenance
 
 
+def list_holds(state: State) -> dict[str, str]:
+    """Return the VMs that a vmferry holds, each with the VM for whose sake it does so."""
+    holds = {}
+    for vm, sets in state.records.items():
+        lines = " ".join(value for pairs in sets.values() for value in pairs.values())
+        hold = re.search(r"\bmaintenance=TRUE\b.*?\bfor=(\S+)", lines)
+        if hold and vm in state.guests and state.guests[vm].maintenance:
+            holds[vm] = hold[1]
+    return holds
+
+
+def find_exposed(state: State, queued: Iterable[str]) -> set[str]:
+    """Return the VMs that have a record or are `queued`, their nodes and targets, the nodes from
+    which a move has banned them, and the storage of those that are held."""
+    vms = {vm for vm, sets in state.records.items() if sets}.union(queued) & state.guests.keys()
+    exposed = vms | {each.node for each in state.constraints if each.is_move_ban}
+    for guest in map(state.guests.get, vms):
+        exposed.update(guest.runs_on, guest.needs if guest.maintenance else ())
+        if guest.activity is not None and guest.activity.target is not None:
+            exposed.add(guest.activity.target)
+    return exposed
+
+
 def is_disabled(guest: Guest) -> bool:
     return guest.target_role in ("Stopped", "stopped")
 
