@@ -206,6 +206,20 @@ async def test_a_guest_that_still_runs_on_qemu_10_gets_one_stream_at_most(
     assert (await move(backend, journal, vms[0])).options == [options]
 
 
+@pytest.mark.parametrize("values", [{}, {"memory_file": RAM_FILE}, {"qemu": "10.0.2"}])
+@pytest.mark.parametrize("mbit_per_s", [1000, 100_000])
+async def test_streams_are_dropped_if_the_process_has_changed_since_the_plan(
+    backend, journal, vms, mbit_per_s, values
+):
+    await change(backend, ["alpha", "bravo"], qemu="11.0.0", card_mbit_per_s=mbit_per_s)
+    await change(backend, ["alpha", "bravo"], bandwidth_bytes_per_s=mbit_per_s * 120_000)
+    await change(backend, vms[:1], memory_bytes=16 * SIZE)
+    proposal = await planned_move(backend, vms[0], "bravo", journal)
+    await change(backend, vms[:1], **values)
+    [options] = (await watch(backend, proposal)).options
+    assert ("--parallel" in options) is (not values)
+
+
 async def test_compression_stops_once_it_has_gained_nothing(backend, journal, vms):
     await change(backend, vms, compression_ratio=1.0)
     trips = [(vms[0], "bravo"), (vms[0], "alpha"), (vms[1], "bravo"), (vms[2], "bravo")]
