@@ -281,6 +281,48 @@ async def test_refused_repetition_ends_as_a_failure_with_the_real_cause(backend,
     assert witness.options == [ZSTD.format(1)]
 
 
+async def watch_hot_set(backend, proposal, vm, hot_mib, core_mib_per_s=300):
+    """Once it migrates, the guest keeps rewriting pages that compress so well that a core cannot
+    fill the link."""
+    guest, source = backend.world.guest(vm), backend.world.state.hosts["alpha"]
+    guest.working_set_bytes, guest.compression_ratio = hot_mib * MiB, 30.0
+    witness = Witness(backend)
+
+    def report(progress):
+        witness(progress)
+        if guest.activity and guest.activity.stage is Stage.MIGRATE_TO:
+            guest.dirty_rate_bytes_per_s = 1000 * MiB
+            is_compressed = "zstd" in guest.activity.options
+            source.stream_bytes_per_s = core_mib_per_s * MiB / 30 if is_compressed else LINK
+
+    await confirm(proposal, report)
+    return witness
+
+
+@pytest.mark.parametrize(
+    ("hot_mib", "core_mib_per_s", "repeats"),
+    [
+        (12, 300, [""]),
+        (100, 300, [f"--auto-converge {ZSTD.format(1)}"]),
+        (100, 30, ["", "--auto-converge"]),
+    ],
+    ids=["fits into the pause", "too busy for the link too", "the core is slower than the link"],
+)
+async def test_a_migration_that_compression_may_keep_from_converging_is_repeated_without(
+    backend, journal, vms, hot_mib, core_mib_per_s, repeats
+):
+    proposal = await planned_move(backend, vms[0], "bravo", journal)
+    witness = await watch_hot_set(backend, proposal, vms[0], hot_mib, core_mib_per_s)
+    assert witness.options == [ZSTD.format(1), *repeats]
+    assert ("will migrate again without" in witness.text) is ("" in repeats)
+    assert backend.cluster.vm(vms[0]).node == "bravo"
+
+
+async def test_the_other_vms_of_an_evacuation_keep_their_compression(backend, context, vms):
+    witness = await watch_hot_set(backend, await propose_evacuation(context, "alpha"), vms[0], 12)
+    assert witness.options.count("") == 1 and not [*backend.world.state.on("alpha")]
+
+
 async def test_a_failure_in_the_middle_is_not_repeated(backend, journal, vms):
     backend.world.guest(vms[0]).fails_next = "migrate_to"
     witness = Witness(backend)
