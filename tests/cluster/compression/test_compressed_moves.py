@@ -9,6 +9,7 @@ from lab.memory import check_memory
 from lab.pace import restart
 from lab.system import write
 from support.engine.copies import rest
+from support.engine.operator import REFUSED
 from support.engine.slow_link import GUEST, ZSTD, move
 
 pytestmark = [pytest.mark.lab, pytest.mark.compression]
@@ -27,6 +28,12 @@ def move_to_and_fro(operator, count):
         done.require_compressed()
     assert check_memory(operator.lab, GUEST.name, target).clearings >= count
     return done
+
+
+def set_own_options(lab, options):
+    lab.cluster.ask("crm_resource", "-r", GUEST.name, "-p", "migrate_options", "-v", options)
+    rest(lab)
+    lab.wait_guest(GUEST.name)  # The change may have restarted it.
 
 
 def restart_without_virtio(lab):
@@ -56,11 +63,9 @@ def test_compressed_migrations_lose_no_byte(operator, aftermath):
 
 @pytest.mark.parametrize("releases", ["trixie,trixie", "sid,sid"])
 def test_four_streams_of_the_site_stand_and_keep_the_memory(slow_lab, operator, aftermath):
-    """vmferry itself takes as many only on a faster link, and with more cores."""
+    """vmferry itself takes as many only on a faster link, with more cores, and since QEMU 11."""
     options = "--unsafe --parallel --parallel-connections 4 --compressed --comp-methods zstd"
-    slow_lab.cluster.ask("crm_resource", "-r", GUEST.name, "-p", "migrate_options", "-v", options)
-    rest(slow_lab)
-    slow_lab.wait_guest(GUEST.name)  # The change may have restarted it.
+    set_own_options(slow_lab, options)
     aftermath.begin()
     (command,) = move_to_and_fro(operator, 6).commands
     assert f"--live {options} {GUEST.name} " in command
@@ -82,3 +87,23 @@ def test_refused_compression_is_repeated_once_without(slow_lab, operator, afterm
     assert ZSTD.search(done.commands[0]), done
     done.require_plain(attempts=2)
     aftermath.check()
+
+
+@pytest.mark.parametrize("releases", ["sid,sid"])
+def test_memory_in_a_file_gets_no_streams(slow_lab, operator, aftermath):
+    """Neither from vmferry, nor from the site once it has followed the doctor's advice."""
+    config = slow_lab.base / f"shared/vm/{GUEST.name}.xml"
+    backing = "<memoryBacking><access mode='shared'/></memoryBacking>"
+    config.write_text(config.read_text().replace("<os>", f"{backing}<os>"))
+    restart(slow_lab, GUEST.name)
+    aftermath.begin()
+    move(operator, *THERE).require_plain()
+    aftermath.check()
+
+    set_own_options(slow_lab, "--unsafe --parallel --parallel-connections 2")
+    assert "pc.ram" in operator.run("move", GUEST.name, "alpha", "--yes").expect(REFUSED).said
+    report = operator.run("doctor", "--vm", GUEST.name).said
+    (fix,) = [line for line in report.splitlines() if 'name="migrate_options"' in line]
+    slow_lab.run("alpha", "sh", "-c", fix.partition("→")[2])
+    rest(slow_lab)
+    move(operator, *BACK).require_plain()
