@@ -166,9 +166,11 @@ class Sender(Waiter, frozen=True):
         """Send all edits as one patch for this CIB, then the other commands. Raises `Outdated`."""
         was_migrating = bool(self.cluster.migrations)
         remaining = write.tool_commands
+        if is_temporary := any(each.edit and not each.edit.lasts for each in write.all_edits):
+            await self.backend.compare_clocks()
         patch, epoch = await run_in_thread(self._make_patch, write, cib, write.all_edits)
         if patch is not None:
-            if any(each.edit and not each.edit.lasts for each in write.all_edits):
+            if is_temporary:
                 await self.life.show()  # A record without a heartbeat would look abandoned.
             if not await self._try_patch(write, cib, patch, epoch):
                 # Pacemaker's tools may be allowed, and they write no record.
@@ -183,7 +185,7 @@ class Sender(Waiter, frozen=True):
     ) -> tuple[Command | None, int]:
         """Return the CIB patch that makes these edits and reverts `write.reverted`, and the epoch
         that it applies to. The patch is `None` if nothing would change."""
-        editor = Editor(cib, self.life.owner, self.backend.read_clock())
+        editor = Editor(cib, self.life.owner, self.backend.read_clock(), self.backend.read_lead_s())
         patch = editor.write(
             edits, write.reverted, write.safeguards.denied, followed_by=write.tool_commands
         )

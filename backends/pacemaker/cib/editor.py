@@ -56,13 +56,17 @@ EXPIRY = "failure-timeout"
 
 class Editor:
     """A copy of the CIB, which each write changes. `owner`: an empty record of the operation.
-    `now`: the cluster's time in epoch seconds. Raises `BadAnswer`."""
+    `now`: the DC's time in epoch seconds. `lead_s`: how far another member's clock is ahead of
+    that. Raises `BadAnswer`."""
 
-    def __init__(self, cib: bytes, owner: Record, now: float | None = None) -> None:
+    def __init__(
+        self, cib: bytes, owner: Record, now: float | None = None, lead_s: float = 0.0
+    ) -> None:
         self._root = parse(cib, "cibadmin")
         self.epoch = int(self._root.get("epoch", "0"))
         self._owner = owner
         self._now = Clock().now_s if now is None else now
+        self._lead_s = lead_s
         self._due = self._now + 1
         """The end date of a new setting, until `dating` has moved it on."""
         self.writes = 0
@@ -119,7 +123,7 @@ class Editor:
                 purposes.append(_describe_restoring(record))
         migrating = _list_migrating(edits)
         postponed = dating.update_dates(
-            self._root, self._open, self._owner.run, self._now, migrating
+            self._root, self._open, self._owner.run, self._now, migrating, self._lead_s
         )
         if whole is not None:
             changes = [*patches.find_changes(whole, configuration, patches.path_of(configuration))]

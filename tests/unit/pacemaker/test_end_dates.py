@@ -69,6 +69,16 @@ def test_a_write_moves_the_date_on_only_when_that_is_near():
     assert list_ends(write(text, at=NOW + 220)) == 3 * [format_date(NOW + 520)]
 
 
+def test_a_date_is_set_and_renewed_by_the_clock_that_is_furthest_ahead():
+    def write_with_lead(text, *edits):
+        return after(text, Editor(text, new_owner("run"), NOW, lead_s=3600).write(edits))
+
+    expected = 3 * [format_date(NOW + 3900)]
+    assert list_ends(write_with_lead(CIB, protect(CIB), HOLD)) == expected
+    # For that clock it has passed, but the DC still honours it.
+    assert list_ends(write_with_lead(write(CIB, protect(CIB), HOLD))) == expected
+
+
 def test_nobody_moves_the_date_of_another_operation_or_one_that_has_passed():
     text = write(CIB, protect(CIB), HOLD)
     assert write(text, at=NOW + 220, run="colleague") == write(text, at=NOW + 301) == text

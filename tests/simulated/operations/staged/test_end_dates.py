@@ -12,6 +12,7 @@ from backends.analysis.health.problems import HealthInputs
 from backends.journal.store import Journal
 from backends.model.change import ChangeKind
 from backends.model.commands import constraint_commands, op_commands, resource_commands
+from backends.model.record import format_date
 from backends.operations.progress import Stage
 from backends.operations.sending.renewal import keep_holds
 from backends.operations.supervising.supervisor import start_operation
@@ -55,6 +56,14 @@ async def test_a_hold_lasts_as_long_as_its_operation_and_then_ends(tmp_path):
                 assert is_held(backend)
         await pass_an_hour(backend)
         assert not is_held(backend)
+
+
+@virtually
+async def test_a_date_is_renewed_when_a_member_with_a_fast_clock_joins(tmp_path, monkeypatch):
+    async with calm() as backend, holding(backend, tmp_path):
+        monkeypatch.setattr(backend, "read_lead_s", lambda: HOUR_S)
+        ahead = format_date(backend.read_clock() + HOUR_S)
+        await until(lambda: backend.cluster.records[0].until > ahead, "a later date", within_s=30)
 
 
 @pytest.mark.parametrize("has_expired", [False, True])
