@@ -55,7 +55,7 @@ AFTER_THE_DATE = (
     "pcs resource update moving op migrate_to on-fail=stop",
     "pcs resource utilization held cpu=2",
     "crm_resource -r held -m -p maintenance -v true; crm_resource -r fs -m -p maintenance -v true",
-    "crm_resource -r moving -m -p target-role -v Stopped; crm_resource -r held -m -d maintenance",
+    "crm_resource -r moving -m -p target-role -v Stopped",
     "crm_resource -r bare -m -p maintenance -v true; crm_resource -r bare -m -d maintenance",
     "crm_resource -r held -z -p cpu -v 2",
     "crm resource maintenance held on; crm resource maintenance fs on; crm resource stop moving",

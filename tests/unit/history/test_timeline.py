@@ -5,10 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from backends.history.timeline.builder import worst_first
+from backends.model.commands import resource_commands
 from backends.model.event_kind import EventKind
 from backends.model.timeline import Entry, Severity
+from backends.operations.sending.marks import new_owner
+from backends.pacemaker.cib.editor import Editor
 from support.history.cibs import cib, operation, taken
 from support.history.timeline import build_timeline
+from support.pacemaker.records import after
 
 
 def kinds(entries: Iterable[Entry]) -> list[str]:
@@ -16,6 +20,14 @@ def kinds(entries: Iterable[Entry]) -> list[str]:
 
 
 RUNS = {("web", "alpha"): [operation("start", 900)]}
+
+
+def test_a_hold_with_an_end_date_is_one_entry() -> None:
+    before, hold = cib(990, RUNS, epoch=999), resource_commands.hold("web", "db")
+    text = cib(1000, RUNS)
+    held = after(text, Editor(text, new_owner("run"), 1000).write([hold]))
+    (entry,) = build_timeline([taken(before, 990), taken(held, 1000, "pe-input-2.bz2")])
+    assert (entry.kind, entry.is_temporary, entry.effects) == ("vm-maintenance", True, ())
 
 
 def test_a_migration_is_one_entry_with_its_way_and_its_length() -> None:

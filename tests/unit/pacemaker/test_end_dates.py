@@ -12,6 +12,8 @@ from backends.pacemaker.cib.editor import Editor
 from backends.pacemaker.cib.parser import parse_cib
 from backends.pacemaker.config.resolver import ResolvedConfig
 from backends.pacemaker.dates import Clock
+from backends.pacemaker.scheduler.excerpt import excerpt
+from support.pacemaker import large_clusters
 from support.pacemaker.cibs import cib, vm
 from support.pacemaker.records import CIB, LIVE, MIGRATE_TO, after, begin_move, end_move, meaning
 
@@ -114,7 +116,13 @@ def test_the_sites_own_value_makes_room_and_comes_back(name, before, value):
     assert meaning(swept) == meaning(site)
 
 
-def test_a_holder_is_no_utilization_and_no_setting():
+def test_a_holder_does_not_make_a_move_need_the_whole_cib():
+    site = large_clusters.balanced(4, 24)
+    root = etree.fromstring(write(site, resource_commands.hold("vm0005", "vm0000")))
+    assert excerpt(root, ["vm0001"], large_clusters.nodes(4)[2:]) is not None
+
+
+def test_a_holder_is_no_utilization_and_leaves_nothing_behind():
     text = write(CIB, HOLD)
     held = next(p for p in ResolvedConfig(etree.fromstring(text)).primitives() if p.id == "held")
     assert not held.utilization()
