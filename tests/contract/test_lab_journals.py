@@ -39,7 +39,7 @@ from support.virtual_clock import virtually
 from support.workflow_helpers import carry_out, confirm_and_run
 
 SAMPLES = TESTS / "samples" / "journals-of-the-lab"
-WITH_PATCHES = ("3b3cbee7", "1f5bfed7", "addf79dc", "badc2839", "b7084998", "13caff92")
+WITH_PATCHES = ("3b3cbee7", "1f5bfed7", "addf79dc", "badc2839", "b7084998", "13caff92", "cad03e41")
 
 
 @pytest.mark.parametrize("path", sorted(SAMPLES.glob("*/*.jsonl")), ids=lambda path: path.stem)
@@ -166,16 +166,19 @@ def test_record_3_lets_its_vm_migrate_again() -> None:
     assert not root.xpath("//*[@id='cli-prefer-web2' or starts-with(@id, 'vmferry-')]")
 
 
-def test_record_4_has_its_end_date() -> None:
-    cib = (SAMPLES / "13caff92-migrate-killed/cib.xml").read_bytes()
-    end = datetime.fromisoformat("2027-01-05T18:49:08Z").timestamp()
+@pytest.mark.parametrize(
+    ("commit", "date"), [("13caff92", "2027-01-05T18:49:08Z"), ("cad03e41", "2027-01-08T19:44:41Z")]
+)
+def test_records_4_and_5_have_their_end_date(commit: str, date: str) -> None:
+    cib = (SAMPLES / f"{commit}-migrate-killed/cib.xml").read_bytes()
+    end = datetime.fromisoformat(date).timestamp()
     for now, is_held in ((end - 1, True), (end + 1, False)):
         parsed = parse_cib(cib, clock=Clock(now))
         assert [each.has_expired for each in parsed.records] == 2 * [not is_held]
         assert [vm.id for vm in parsed.vms if vm.maintenance] == is_held * ["app1"]
 
 
-@pytest.mark.parametrize("case", ["13caff92-migrate-killed"])
+@pytest.mark.parametrize("case", ["13caff92-migrate-killed", "cad03e41-migrate-killed"])
 @pytest.mark.parametrize("now", [1e9, 4e9], ids=["in force", "expired"])
 def test_dated_records_are_reverted(case: str, now: float) -> None:
     cib = (SAMPLES / case / "cib.xml").read_bytes()
@@ -227,7 +230,7 @@ def test_protection_and_tuning_of_the_journal_are_taken_back_in_the_real_cib() -
                 f"{commit}-migrate-killed",
                 [resource_commands.release("app1", None), constraint_commands.clear("web2")],
             )
-            for commit in ("b7084998", "13caff92")
+            for commit in ("b7084998", "13caff92", "cad03e41")
         ),
     ],
 )
