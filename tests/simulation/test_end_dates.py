@@ -50,11 +50,11 @@ def test_a_date_that_stops_a_guest_is_a_complaint(monkeypatch) -> None:
     ("line", "excuse"),
     [
         ("0 migrate killed-for-good@4 copy-fails@5", Reason.BLOCK_ENDED),
-        ("0 migrate target-dies@5 killed-for-good@13", Reason.BLOCK_ENDED),
-        ("1 migrate-tied hand-standby@12 killed-for-good@18", Reason.BLOCK_ENDED),
+        ("0 migrate target-dies@5 killed-for-good@6", Reason.BLOCK_ENDED),
+        ("1 migrate-tied hand-standby@12 killed-for-good@19", Reason.BLOCK_ENDED),
         ("1 cleanup replica-lures@5 killed-for-good@9", Limit.HARMFUL_END),
         ("1 migrate killed-for-good@4 copy-fails@5", Limit.BLOCKED),
-        ("1 migrate killed-for-good@4 hand-standby@5", Reason.BARE_HARM),
+        ("1 migrate killed-for-good@4 replica-stale@5", Reason.BARE_HARM),
     ],
 )
 def test_trouble_around_a_kill_is_excused_by_its_own_reason(line, excuse) -> None:
@@ -64,7 +64,7 @@ def test_trouble_around_a_kill_is_excused_by_its_own_reason(line, excuse) -> Non
 
 def test_no_date_gets_a_node_fenced_that_vmferry_has_seen_leave(monkeypatch) -> None:
     monkeypatch.setattr("simulation.disturbances.BACK_AFTER_S", 3000.0)
-    result = replay("0 abort source-leaves@3 killed-for-good@28")
+    result = replay("0 abort source-leaves@11 killed-for-good@28")
     assert result.excuses[Reason.SECOND_INSTANCE] and not result.complaints, "\n".join(result.trace)
 
 
