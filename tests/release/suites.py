@@ -17,7 +17,7 @@ def list_regular(turn: int) -> dict[str, str]:
     """Return what runs for every release, in order. Each turn has other seeds and shares."""
     seed = 1000 * turn
     return {
-        "simulation": f"test-simulation SIMULATION='--every=37 --offset={turn % 37}'",
+        "simulation": f"test-simulation SIMULATION='--every=53 --offset={turn % 53}'",
         "simulation-seeds": f"test-simulation SEEDS={seed + 1}-{seed + 800}",
         "search": f"test-search SEEDS={seed + 1}-{seed + 3}",
         "variants": f"test-lab SUITE=variants SHARE={turn % 10 + 1}/10",

@@ -19,6 +19,8 @@ VM, DEPENDENT, OTHER, NEIGHBOUR, STOPPED = NAMES = ("web1", "app1", "db", "web2"
 """`VM` is the one that operations are about. Its disk is on DRBD."""
 WITH_DEPENDENT, WITHOUT_DEPENDENT = PLAIN_SEEDS = (0, 1)
 """The clusters on which every single disturbance is tried. Nothing in them is left to chance."""
+STORED = 1_000_000
+"""Added to a seed, this gives the same cluster with all guests on `DISKS`."""
 STAYING = "vault"
 """The sixth VM of every 16th cluster. It has to stay on the source, whose storage it uses."""
 DISKS = "shared-storage"
@@ -47,6 +49,7 @@ class Roles(NamedTuple):
 
 
 def build(seed: int, now: float, *, is_outage: bool = False) -> tuple[World, Roles]:
+    is_stored, seed = divmod(seed, STORED)
     chance = random.Random(seed)
     nodes = 3 if seed in PLAIN_SEEDS else chance.choice((2, 3, 3, 4))
     state = generate(nodes, 5, seed, now - _SETTLED_S, NAMES)
@@ -61,9 +64,10 @@ def build(seed: int, now: float, *, is_outage: bool = False) -> tuple[World, Rol
         state.guests[OTHER].on_fail = state.guests[OTHER].migrate_from_on_fail = None
     else:
         _draw_traits(state, chance)
-    if seed in PLAIN_SEEDS or (seed % 2 == 0 and state.clones[DISKS] == {*state.hosts}):
+    if is_stored:
+        state.clones[DISKS] = frozenset(state.hosts)
         for guest in state.guests.values():
-            guest.needs = () if is_outage else (DISKS,)
+            guest.needs = (DISKS,)
     connect_replicas(state)
     world = World(state)
     by_hand(world, f"crm_resource -r {STOPPED} -m -p target-role -v Stopped")

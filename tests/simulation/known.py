@@ -2,7 +2,6 @@
 
 from simulation.excuses import Limit
 
-DB_KEPT_DOWN = "a hold kept db down for over 20 s, though it could start"
 KNOWN_COMPLAINTS = {
     # alpha dies just before the stop of web1 is written, and Pacemaker sees both at once.
     "8478 said:stop source-dies@1": {
@@ -78,9 +77,8 @@ KNOWN_COMPLAINTS = {
     # As the last hold ends, a colleague moves web1 to a node whose libvirt is down.
     "9096 cleanup target-silent@11 hand-moves-it@12": {
         Limit.RACE: [
-            *("app1 was to be stopped", "bravo was fenced"),
+            "bravo was fenced",
             *("web2 was stopped", "web2 was ended without a shutdown"),
-            *("app1 was stopped", "app1 was ended without a shutdown"),
         ]
     },
     # Two operators abort at once, and one is killed. The other keeps the holds of both.
@@ -99,12 +97,10 @@ KNOWN_COMPLAINTS = {
     "187 migrate source-stops-services@4 copy-stalls@5 source-silent@9": {
         Limit.NODE_SHUTDOWN: ["web2 was to be stopped", "web2 was stopped"],
     },
-    # db is held as a dependent of web1, so no monitor finds it dead until the stalled copy ends.
-    "7641 undo hand-adds-order@1 other-guest-off@5 copy-stalls@7": {
-        Limit.LATE_RESTART: [DB_KEPT_DOWN]
-    },
     # The shutdown of alpha migrates db, which dies. The site's own `on-fail=block` keeps it down.
-    "7688 evacuate target-leaves@12 other-guest-off@19": {Limit.LATE_RESTART: [DB_KEPT_DOWN]},
+    "7688 evacuate target-leaves@12 other-guest-off@21": {
+        Limit.LATE_RESTART: ["a hold kept db down for over 20 s, though it could start"]
+    },
     # The colleague's migration of db fails on bravo, which is also a target of the evacuation.
     "7224 drop-evacuating hand-overtakes@4 arrival-fails@9": {
         Limit.FOREIGN_FAILURE: [

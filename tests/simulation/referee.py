@@ -181,6 +181,10 @@ class Referee:
             along = self._find_exposed(vm) & self._witness.moved
             event, lasts = f"the failed migration of {vm}", partial(self.is_troubled, vm)
             self._excuse_stops(Limit.TIED_MIGRATION, event, sorted(along), lasts)
+        for guest in map(state.guests.get, sorted(failed - self._failed)):
+            if guest.needs and guest.host and not state.hosts[guest.host].can_host:
+                event, lasts = f"the failure of {guest.id}", partial(self.is_troubled, guest.id)
+                self._excuse_stops(Limit.STANDBY, event, [guest.id], lasts)
         self._failed = failed
 
     def _follow_blocks(self) -> None:
@@ -300,8 +304,9 @@ class Referee:
 
     def _must_stay_held(self, vm: str, holds: dict[str, str]) -> bool:
         """Tell whether the end of the VM's own hold would reboot its guest as well: it guards a
-        migration, its probe has not answered yet, or its resource is being removed."""
+        migration, its probe has not answered or will not, or its resource is being removed."""
         is_busy = self._state.guests[vm].activity is not None or self.is_troubled(vm)
+        is_busy |= any(host.shutting_down for host in self._state.hosts.values())
         return holds[vm] == vm and (is_busy or vm == self.releases)
 
     @contextmanager
@@ -341,15 +346,16 @@ class Referee:
             self._excuse_future(Limit.RACE, unseen[0].name, list_other_harm)
 
     def _excuse_releases(self, before: Witness) -> None:
-        """Excuse the stop of a guest that would have died in the hold which a command has ended, if
-        the bare command would not have spared it either."""
+        """Excuse the stop of a guest whose hold a command has ended on a node that takes no VM, if
+        it cannot migrate, and the bare command would not have spared it either."""
         released = list_holds(before.state).keys() - list_holds(self._state).keys()
         stops = {Harm(vm, STOPPED, before.boots[vm]) for vm in released if before.boots[vm]}
-        stops = {each for each in stops if self._has_lost_its_place(each.victim)}
+        if stops := {each for each in stops if self._has_lost_its_place(each.victim)}:
+            migrating = {vm for vm, _ in list_due_migrations(self._state)}
+            stops = {each for each in stops if each.victim not in migrating}
         for harm in sorted(filter(self._is_bare_harm, stops)):
-            if harm in foresee(before).harms:
-                lasts = partial(self._is_delayed, harm.victim)
-                self._excuse_stops(Reason.ONLY_DELAYED, "a release", [harm.victim], lasts)
+            lasts = partial(self._is_delayed, harm.victim)
+            self._excuse_stops(Reason.ONLY_DELAYED, "a release", [harm.victim], lasts)
 
     def _has_lost_its_place(self, vm: str) -> bool:
         nodes = self._state.all_guests[vm].runs_on

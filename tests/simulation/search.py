@@ -11,7 +11,7 @@ from operator import itemgetter
 from simulation import trial
 from simulation.board_trial import BoardTrial
 from simulation.caching import cache_pure_functions
-from simulation.clusters import PLAIN_SEEDS, WITH_DEPENDENT
+from simulation.clusters import PLAIN_SEEDS, STORED, WITH_DEPENDENT
 from simulation.disturbances import AIMED
 from simulation.drops import DROPS
 from simulation.operations import DRAWN, OPERATIONS
@@ -87,7 +87,7 @@ def list_cases(operation: str) -> list[Case]:
     if operation in STATEMENTS:
         return _list_statement_cases(operation)
     cases = []
-    for seed in PLAIN_SEEDS:
+    for seed in (*PLAIN_SEEDS, STORED + WITH_DEPENDENT):
         cases += singles(operation, seed)
         cases += _list_open_plans(operation, seed)
         cases += _list_failing_rescues(operation, seed)
@@ -98,7 +98,7 @@ def _list_statement_cases(operation: str) -> list[Case]:
     """Return the undisturbed case, those that have no twin, and a share of the others."""
     undisturbed, *disturbed = singles(operation)
     own = [case for case in disturbed if case.strikes[0][0] in (*OWN_DISTURBANCES, *PAUSE)]
-    twins = [case for case in disturbed if case not in own]
+    twins = [case for case in disturbed if case not in own and case.strikes[0][0] not in AIMED]
     return [undisturbed, *own, *twins[::_CASES_PER_STATEMENT]]
 
 
@@ -163,6 +163,7 @@ def seeded(seed: int, names: Iterable[str] = DRAWN) -> Result:
     ]
     if seed % _SEEDS_PER_AIM == 0 and (aimed := [each for each in possible if each[0] in AIMED]):
         strikes[0] = chance.choice(aimed)
+        seed += STORED
     first, *others = sorted(strikes, key=itemgetter(1))
     later = ((name, at + chance.choice((0, chance.randint(0, _LATER_BY)))) for name, at in others)
     return run(Case(seed, operation, (first, *later)))

@@ -20,6 +20,8 @@ from backends.operations.supervising.rescue.plan import make_intent
 from backends.operations.workflows.change.run import _prove
 from backends.operations.workflows.power.deadline.timetable import make_timetable
 from backends.operations.workflows.power.shutdown.node_survey import survey_nodes
+from simulation.clusters import STORED
+from simulation.disturbances import AIMED
 from simulation.search import run
 from simulation.trial import Case
 from simulation.witness import BLIND_S
@@ -132,11 +134,12 @@ and the complaint."""
 def test_a_fault_that_is_put_back_is_found(fault: str, monkeypatch: pytest.MonkeyPatch) -> None:
     replacements, where, complaint = FAULTS[fault]
     operation, disturbance = where.split()
-    strikes = [each for each in run(Case(0, operation)).possible if each[0] == disturbance]
+    seed = STORED if disturbance in AIMED else 0
+    strikes = [each for each in run(Case(seed, operation)).possible if each[0] == disturbance]
     with monkeypatch.context() as patches:
         for name, faulty in replacements.items():
             patches.setattr(f"backends.{name}", faulty)
-        results = (run(Case(0, operation, (each,))) for each in reversed(strikes))
+        results = (run(Case(seed, operation, (each,))) for each in reversed(strikes))
         found = next((each for each in results if complaint in "\n".join(each.complaints)), None)
     assert found is not None
     assert not run(found.case).complaints
@@ -308,8 +311,12 @@ FAULTS_WITH_A_CASE = {
         "1 migrate hand-bans-it@4 command-fails@4",
         "web1 was stopped",
     ),
-    "an error of the scheduler leaves the constraint of a move": (
-        {"operations.sending.run._RETRIES": 0},
+    "an error of the scheduler leaves the constraint of a move without its record": (
+        {
+            "operations.sending.run._RETRIES": 0,
+            "operations.sending.run.list_harmless_removals": _find_none,
+            "pacemaker.cib.editor._has_constraint": lambda *_: False,
+        },
         "1 migrate scheduler-fails@5",
         "`check` does not tell of what is left",
     ),

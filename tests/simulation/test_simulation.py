@@ -9,6 +9,7 @@ import sys
 import pytest
 
 from backends.model.replace import replace
+from simulation.clusters import STORED
 from simulation.disturbances import AIMED, DISTURBANCES, Blame
 from simulation.drops import DROPS
 from simulation.known import KNOWN_COMPLAINTS, list_known_complaints
@@ -75,8 +76,6 @@ QUICK = {
         *("hand-overtakes", "vmferry-aborts-it", "vmferry-moves-other", "copy-fails"),
     ),
     "migrate-again": ("hand-overtakes",),
-    "migrate-long": ("hand-standby:charlie", "node-reboots:charlie", "guest-off:app1"),
-    "refresh": ("hand-standby:alpha", "node-reboots:alpha"),
     "evacuate": ("replica-lures",),
 }
 """`make test-simulation` has all the others."""
@@ -93,13 +92,31 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
 
 
 @pytest.mark.parametrize(
+    ("operation", "disturbance"),
+    [
+        ("migrate-long", "hand-standby:charlie"),
+        ("migrate-long", "node-reboots:charlie"),
+        ("migrate-long", "guest-off:app1"),
+        ("refresh", "hand-standby:alpha"),
+        ("refresh", "node-reboots:alpha"),
+    ],
+)
+def test_at_no_moment_does_a_hold_harm_its_guest_needlessly(operation, disturbance) -> None:
+    cases = [case for case in singles(operation, STORED) if disturbance in dict(case.strikes)]
+    cases = sized(cases, quick=cases[2::4])
+    assert cases
+    assert not {str(case): said for case in cases if (said := run(case).complaints)}
+
+
+@pytest.mark.parametrize(
     "case",
     [
-        "0 abort node-reboots:alpha@4",
-        "0 abort hand-standby:bravo@14",
-        "0 abort hand-stops:shared-storage@19",
-        "0 migrate-tied hand-standby:bravo@10",
-        "0 prefer hand-stops:shared-storage@5",
+        "1000000 abort node-reboots:alpha@4",
+        "1000000 abort hand-standby:bravo@14",
+        "1000000 abort hand-stops:shared-storage@19",
+        "1000000 migrate-tied hand-standby:bravo@10",
+        "1000000 prefer hand-stops:shared-storage@5",
+        "7641 undo hand-adds-order@1 other-guest-off@5 copy-stalls@7",
         "0 rolling-reboot hand-bans-it@1",
         "0 rolling-reboot target-leaves@32",
         "0 migrate-keep replica-lures@1",
@@ -304,9 +321,11 @@ def test_each_disturbance_has_its_moments() -> None:
     ],
 )
 def test_each_act_is_aimed_at_what_an_operation_holds_or_queues(operation, aims) -> None:
-    fitting = {name for name, _ in run(Case(0, operation)).possible if name in AIMED}
+    fitting = {name for name, _ in run(Case(STORED, operation)).possible if name in AIMED}
     assert {AIMED[name].aim for name in fitting} == aims
-    assert {name.partition(":")[0] for name in fitting} == {n.partition(":")[0] for n in AIMED}
+    # The death of each of three nodes is among the other disturbances.
+    acts = {name.partition(":")[0] for name in AIMED} - {"node-dies"}
+    assert {name.partition(":")[0] for name in fitting} == acts
 
 
 @pytest.mark.parametrize("seed", sized([1, 2, 3, 4], quick=[1]))

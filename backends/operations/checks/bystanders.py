@@ -15,7 +15,7 @@ from itertools import product
 from msgspec import Struct
 
 from backends.aio.threads import run_in_thread
-from backends.analysis.moves.exclusions import list_departing
+from backends.analysis.moves.exclusions import is_vacated, list_departing
 from backends.analysis.op_history import failed_migration
 from backends.analysis.stops import INTERRUPTING
 from backends.backend import Backend
@@ -81,6 +81,8 @@ async def find_bystanders(
 async def find_departing(backend: Backend) -> list[str]:
     """Return the VMs that have to leave their nodes before a rescue may probe."""
     cluster = backend.cluster
+    if not any(is_vacated(cluster, node.name) for node in cluster.nodes):
+        return list_departing(cluster)
     in_trouble = (vm for vm in cluster.vms if vm.maintenance or failed_migration(vm))
     rescued = [*(vm.id for vm in in_trouble), *(each.vm for each in cluster.migrations)]
     dependents = await find_dependents(backend, rescued)

@@ -1,4 +1,4 @@
-"""Find the held resources that their nodes can no longer keep.
+"""Find the held resources that are about to lose their node or their storage.
 
 Pacemaker does not wait for a resource in maintenance mode. It unmounts the storage under it, and
 lets its node shut down. It does so as soon as no migration is running.
@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from backends.aio.threads import run_in_thread
-from backends.analysis.moves.exclusions import Reason, judge_node, list_stopping_services
+from backends.analysis.moves.exclusions import list_stopping_services
 from backends.analysis.op_history import failed_migration
 from backends.backend import Backend
 from backends.model.cluster import Cluster
@@ -20,39 +20,31 @@ from backends.pacemaker.cib.shared import SharedCib, read_shared
 
 
 async def find_evicted(backend: Backend, held: Collection[str]) -> set[str]:
-    """Return those of these held resources whose node is in standby, shuts down, or stops a service
-    that they need. Raises what `Backend.simulate` raises."""
+    """Return those of these held resources whose node shuts down, or stops a service that they
+    need, as in a standby. Raises what `Backend.simulate` raises."""
+    if not held:
+        return set()
+    due = await backend.simulate(())
     shared = await run_in_thread(read_shared, await backend.configuration())
-
-    def select(due: Sequence[Action]) -> set[str]:
-        cluster = backend.cluster
-        holds = (each for each in cluster.records if each.maintenance and each.resource in held)
-        return {each.resource for each in holds if _is_evicted(cluster, shared, each, due)}
-
-    # The usual reasons need no scheduler, and every second counts.
-    evicted = select(())
-    return evicted if evicted == {*held} else select(await backend.simulate(()))
+    cluster = backend.cluster
+    holds = (each for each in cluster.records if each.maintenance and each.resource in held)
+    return {each.resource for each in holds if _is_evicted(cluster, shared, each, due)}
 
 
 def _is_evicted(cluster: Cluster, shared: SharedCib, hold: Record, due: Sequence[Action]) -> bool:
-    vm = cluster.vm(hold.resource)
-    if vm is not None and (cluster.migration(vm.id) or failed_migration(vm)):
-        return False  # Its history is wrong until it has been probed, so it would be restarted.
+    def includes_it(primitives: Collection[str]) -> bool:
+        return any(find_outermost(cluster, each) == hold.resource for each in primitives)
+
+    if (vm := cluster.vm(hold.resource)) is not None:
+        is_in_doubt = failed_migration(vm) or any(each.pending for each in vm.history)
+        if is_in_doubt or cluster.migration(vm.id):
+            return False  # Until it has been probed, it could be restarted, or started twice.
     nodes = list_active_nodes(cluster, hold.resource)
-    reasons = {judge_node(cluster.node(each)) for each in nodes}
-    if Reason.SHUTDOWN in reasons:
+    if any(node.shutting_down for node in cluster.nodes if node.name in nodes):
         return True
-    needs = (each for each in shared.dependencies.needed_by(hold.cause) if not cluster.vm(each))
-    if any(find_outermost(cluster, each) == hold.resource for each in needs):
+    if vm is None and includes_it(shared.dependencies.needed_by(hold.cause)):
         return False  # `hold_storage` holds it precisely so that a standby does not stop it.
-    cause = cluster.vm(hold.cause)
-    if Reason.STANDBY in reasons and not (cause and cause.maintenance):
-        return True  # A rescue may hold the storage too, so there only the scheduler can tell.
-    for node in nodes:
-        for service in list_stopping_services(cluster, node, due):
-            if service in shared.dependents.get(hold.cause, ()):
-                continue  # It only follows the VM for whose sake the hold was set.
-            users = shared.dependents.get(service, ())
-            if any(find_outermost(cluster, each) == hold.resource for each in users):
-                return True
-    return False
+    stopping = {name for node in nodes for name in list_stopping_services(cluster, node, due)}
+    # What depends on the VM for whose sake the hold was set only follows that.
+    stopping.difference_update(shared.dependents.get(hold.cause, ()))
+    return any(includes_it(shared.dependents.get(each, ())) for each in stopping)

@@ -9,6 +9,7 @@ import time
 from collections.abc import Sequence
 from contextlib import aclosing
 
+from backends.analysis.health.leftovers import find_block_ends
 from backends.analysis.op_history import failed_migration
 from backends.backend import Backend, ticking
 from backends.model.cluster import Cluster
@@ -69,6 +70,12 @@ async def keep_holds(run: Run) -> None:
     if kept := [each for each in left if each.cause not in ending]:
         await run.until(lambda now: not has_fragile_copy(now))
         await _undate(run, kept)
+
+    # A block has a date of its own if the VM's dependents are down, or had to leave their nodes.
+    lone = find_block_ends(run.records).keys() - blocked - guarded
+    for vm in sorted(lone):
+        if needs_block(cluster, vm) and not await _may_restart(run.backend, vm):
+            await run.after_copy(resource_commands.hold(vm, vm, expires=False), Stage.GUARDING)
 
 
 async def _may_restart(backend: Backend, name: str) -> bool:

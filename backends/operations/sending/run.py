@@ -437,11 +437,12 @@ def _is_repeatable(command: Command) -> bool:
 
 
 def _may_still_write(checked: Cluster, condition: Callable[[Cluster], bool], now: Cluster) -> bool:
-    """Return whether the condition holds, and no node has left or joined since the checks began.
-    That changes no epoch, so the conditional write would not notice it."""
+    """Return whether the condition holds, no node has left or joined since the checks began, and
+    no VM has failed. That changes no epoch, so the conditional write would not notice it."""
     before = [(node.state, node.shutting_down) for node in checked.nodes]
     after = [(node.state, node.shutting_down) for node in now.nodes]
-    return before == after and condition(now)
+    has_failed = {vm.id for vm in now.vms if vm.failed} - {vm.id for vm in checked.vms if vm.failed}
+    return before == after and not has_failed and condition(now)
 
 
 def _find_newly_held(commands: Iterable[Command]) -> set[str]:

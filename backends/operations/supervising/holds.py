@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 
 from backends.analysis.moves.exclusions import why_cannot_keep
@@ -29,13 +29,16 @@ class HoldWatch:
         """The CIB for which the scheduler has last answered."""
         self._rests_until = 0.0
 
-    async def tend(self, run: Run, sources: Mapping[str, str | None]) -> None:
+    async def tend(
+        self, run: Run, sources: Mapping[str, str | None], aborted: Collection[str]
+    ) -> None:
         """End the holds that have to end now. Call it with each cluster state. `sources`: the node
-        that each supervised VM is leaving. Raises what `Run.during_copy` raises."""
+        that each supervised VM is leaving. `aborted`: the VMs whose copies are being aborted.
+        Raises what `Run.during_copy` raises."""
         version = run.cluster.version
         if version != self._judged:
             await _end_evicted(run)
-            await _end_banished(run)
+            await _end_banished(run, aborted)
             self._judged = version
         if time.monotonic() >= self._rests_until and await _recover_down(run, sources):
             self._rests_until = time.monotonic() + _AGAIN_AFTER_S
@@ -66,14 +69,17 @@ async def _end(run: Run, holds: Sequence[Record]) -> None:
 async def _end_evicted(run: Run) -> None:
     """End the holds of the resources that are about to lose their node or their storage."""
     alive = [each for each in list_holds(run) if not _has_no_guest(run.cluster, each)]
+    if any(node.shutting_down for node in run.cluster.nodes):
+        # That node answers no probe, so a VM whose history is being deleted would start twice.
+        alive = [each for each in alive if each.cause != each.resource]
     evicted = await find_evicted(run.backend, {each.resource for each in alive})
     await _end(run, [each for each in alive if each.resource in evicted])
 
 
-async def _end_banished(run: Run) -> None:
-    """End the holds of the resources that a ban, a rule or their node's health sends away."""
+async def _end_banished(run: Run, aborted: Collection[str]) -> None:
+    """End the holds of the resources that a standby, a ban, a rule or node health sends away."""
     cluster = run.cluster
-    holds = [each for each in list_holds(run) if _may_be_banished(cluster, each)]
+    holds = [r for r in list_holds(run) if r.cause not in aborted and _may_be_banished(cluster, r)]
     if not holds:
         return
     actions = await run.backend.simulate([each.end for each in list_held(holds)])

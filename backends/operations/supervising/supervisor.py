@@ -345,7 +345,7 @@ class Supervisor:
         async def tend() -> None:
             sources = {name: each.source for name, each in self._vms.items()}
             with suppress(VmferryError):  # It is tried again, and the last line names what is left.
-                await self._holds.tend(self.run, sources)
+                await self._holds.tend(self.run, sources, self._list_ending())
 
         is_idle = self._tending is None or self._tending.done()
         is_current = not (self._is_stopped or self.run.cluster.stale_pacemaker())

@@ -87,7 +87,7 @@ async def test_rescue_leaves_vm_alone_once_its_maintenance_has_ended(
             backend.world.execute(history_commands.reprobe(VM).argv)
             await backend.refresh()
             await until(lambda: len(found(backend, VM).nodes) == 1, "found by the colleague")
-            backend.world.execute(resource_commands.restore_maintenance(VM, None).argv)
+            backend.world.execute(resource_commands.restore_maintenance(VM, "false").argv)
 
     backend.writer = HookedWriter(backend.writer, colleague_recovers)
     reports = await carry_out(rescue, backend, VM, RescueMode.ABORT, journal)

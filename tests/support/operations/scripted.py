@@ -114,6 +114,9 @@ class ScriptedCluster:
     async def examine(self, probes):
         return {node: await self.collect(node, each) for node, each in probes.items()}
 
+    async def configuration(self) -> bytes:
+        return b"<cib><configuration><resources/><constraints/></configuration></cib>"
+
     async def simulate(self, commands):
         return tuple(self.predict(commands))
 

@@ -21,7 +21,6 @@ from backends.operations.workflows.change.proposal import propose_change
 from support.operations.acts import move, planned_move, rescue
 from support.operations.scene import boots, left_behind, place, rebooted, typed
 from support.operations.states import (
-    STANDBY,
     hold,
     service,
     with_node,
@@ -71,10 +70,13 @@ async def test_plans_name_what_they_hold(backend, journal, context, dependent):
     assert not describe(await planned_move(backend, "web2", "charlie", journal))
 
 
+@pytest.mark.parametrize("needs", [(), (STORAGE,)])
 @pytest.mark.parametrize("act", ACTS)
 async def test_the_hold_ends_during_the_copy_and_its_guest_migrates(
-    backend, journal, dependent, act
+    backend, journal, dependent, act, needs
 ):
+    dependent.needs = needs
+    backend.world.state.configured()
     before, moving = boots(backend), await begin_move(backend, journal)
     ACTS[act](backend)
     await until(lambda: not dependent.maintenance, "the end of the hold", within_s=2)
@@ -136,7 +138,7 @@ async def test_after_a_kill_the_advice_for_a_dead_guest_works(backend, journal, 
     assert dependent.runs_on and "web2" not in left_behind(backend)
 
 
-def stage_service(backend, *, order, nodes=("bravo",), is_clone=False):
+def stage_service(backend, *, order, is_clone=False):
     """Hold the resource `app` for the sake of web1."""
     agent = 'class="ocf" provider="pacemaker" type="Dummy"'
     primitives = {name: cibs.vm(name, None, "", {}, agent) for name in ("app", "fs")}
@@ -150,48 +152,37 @@ def stage_service(backend, *, order, nodes=("bravo",), is_clone=False):
         backend.configure(
             "constraints", f'<rsc_order id="o{number}" first="{first}" then="{then}"/>'
         )
-    resources = [service("fs", "bravo"), service("app", *nodes, parent=held if is_clone else None)]
+    resources = [service("fs", "bravo"), service("app", "bravo", parent=held if is_clone else None)]
     resources += [Resource(held, ResourceKind.CLONE)] * is_clone
     backend.show(lambda now: with_records(with_resources(now, *resources), hold(held, "web1")))
     return held
 
 
 @pytest.mark.parametrize("is_clone", [False, True])
-@pytest.mark.parametrize(
-    ("order", "node", "changes", "is_evicted"),
-    [
-        ("web1 app", "bravo", STANDBY, True),
-        ("web1 app", "bravo", {"shutting_down": True}, True),
-        ("web1 app", "bravo", {"maintenance": True}, False),
-        ("web1 app", "charlie", STANDBY, False),
-        ("app web1", "bravo", STANDBY, False),
-        ("app web1", "bravo", {"shutting_down": True}, True),
-    ],
-)
-async def test_a_service_is_evicted_with_its_node(
-    backend, order, node, changes, is_evicted, is_clone
-):
-    """One that web1 needs is held so that a standby does not stop it."""
-    held = stage_service(backend, order=order, is_clone=is_clone)
-    backend.show(lambda now: with_node(now, node, **changes))
+@pytest.mark.parametrize(("node", "is_evicted"), [("bravo", True), ("charlie", False)])
+async def test_a_service_is_evicted_by_a_shutdown(backend, node, is_evicted, is_clone):
+    held = stage_service(backend, order="web1 app", is_clone=is_clone)
+    backend.show(lambda now: with_node(now, node, shutting_down=True))
     assert await find_evicted(backend, {held}) == ({held} if is_evicted else set())
 
 
+@pytest.mark.parametrize("is_clone", [False, True])
 @pytest.mark.parametrize(
     ("order", "node", "is_evicted"),
     [
         ("web1 app, fs app", "bravo", True),
         ("web1 app, fs app", "charlie", False),
         ("web1 app", "bravo", False),
-        ("web1 fs, fs app", "bravo", False),
+        pytest.param("web1 fs, fs app", "bravo", False, id="it only follows web1"),
+        pytest.param("app web1, fs app", "bravo", False, id="it is the storage of web1"),
     ],
 )
 async def test_a_service_is_evicted_by_the_stop_of_one_that_it_needs(
-    backend, monkeypatch, order, node, is_evicted
+    backend, monkeypatch, order, node, is_evicted, is_clone
 ):
     async def simulate(_commands):
         return (Action(ActionKind.STOP, "fs", node),)
 
-    held = stage_service(backend, order=order)
+    held = stage_service(backend, order=order, is_clone=is_clone)
     monkeypatch.setattr(backend, "simulate", simulate)
     assert await find_evicted(backend, {held}) == ({held} if is_evicted else set())
