@@ -78,10 +78,11 @@ def _is_storage_hold(changed: set[str]) -> bool:
 
 def _is_eviction(trial: Trial, changed: set[str]) -> bool:
     """Tell whether a write only ends the holds of VMs that are dead, or that Pacemaker then takes
-    off their nodes. With its dependents' holds, a VM's block gets another date."""
+    off their nodes. It may also protect the VMs that are leaving already, and change dates."""
     state = trial.state
     released = find_owners(state, [each for each in changed if "name=maintenance" in each])
-    others = {each for each in changed if not find_owners(state, [each]) <= released}
+    protected = {guest.id for guest in copying(state) if not state.hosts[guest.host].can_host}
+    others = {each for each in changed if not find_owners(state, [each]) <= released | protected}
     if not released or any(not each.startswith(("date_expression", "rule")) for each in others):
         return False
     leaving = {each.resource for each in scheduler.decide(state, scheduler.present(state))}

@@ -121,6 +121,8 @@ def list_without_storage(state: State) -> Iterator[tuple[Guest, str]]:
     if any(each.stage is Stage.MIGRATE_TO for each in activities):
         return  # Pacemaker begins no transition before that has ended.
     for guest in state.guests.values():
+        if guest.activity is not None and guest.activity.stage is Stage.STOP:
+            continue  # Nor before this.
         for clone, node in _list_unwanted(state, guest):
             if all(each.is_left_alone for each in state.on(node) if clone in each.needs):
                 yield guest, node

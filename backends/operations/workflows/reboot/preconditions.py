@@ -85,9 +85,9 @@ def _list_objections(
 
 
 def list_absent(cluster: Cluster, name: str) -> list[Node]:
-    """List the nodes other than this one that are out of service."""
-    others = (node for node in cluster.nodes if node.name != name)
-    return [node for node in others if node.kind is not NodeKind.GUEST and not node.can_host]
+    """List the nodes other than this one that are out of service, or shutting down."""
+    others = (n for n in cluster.nodes if n.name != name and n.kind is not NodeKind.GUEST)
+    return [node for node in others if node.shutting_down or not node.can_host]
 
 
 def _describe_absences(cluster: Cluster, name: str, standby: Collection[str]) -> Iterator[str]:
@@ -99,13 +99,15 @@ def _describe_absences(cluster: Cluster, name: str, standby: Collection[str]) ->
     absent = [
         node
         for node in list_absent(cluster, name)
-        if not (node.name in standby and node.state is NodeState.STANDBY)
+        if node.shutting_down or not (node.name in standby and node.state is NodeState.STANDBY)
     ]
     members = list_members(cluster)
     remaining = set(members) - {name, *(node.name for node in absent)}
     has_majority = 2 * len(remaining) > len(members)
     for node in absent:
         state = f"{node.name} is {node_state_text(node.state)}"
+        if node.shutting_down and node.state is not NodeState.OFFLINE:
+            state = f"{node.name} is leaving the cluster"
         if not has_majority and name in members and node.name in members:
             yield f"{state}, and taking {name} out of service too would put quorum at risk"
         elif node.state in (NodeState.UNCLEAN, NodeState.PENDING):

@@ -426,6 +426,10 @@ class _Round:
                 run.say(Stage.CLEARING, kept, is_note=True)
         if not require_node(backend.cluster, node).standby:
             raise WorkflowFailed(f"its evacuation was stopped before {node} went into standby")
+        is_own = self._run.has_sent(node_commands.standby(node, on=True))
+        if not (is_own or require_node(examined, node).standby):
+            # That colleague may be at work on the node, and would not want its VMs back.
+            raise WorkflowFailed(f"somebody else has put {node} into standby in the meantime")
 
     @asynccontextmanager
     async def _supervise(

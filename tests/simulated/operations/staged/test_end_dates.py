@@ -147,6 +147,27 @@ async def test_a_block_keeps_its_date_unless_the_target_has_stale_data(backend, 
     assert (guest.boots == boots, is_held(backend)) == (is_stale, is_stale)
 
 
+async def test_a_block_whose_dependent_had_to_leave_does_not_end_on_stale_data(backend, journal):
+    guest = backend.world.guest("web1")
+    guest.migration_speed_bytes_per_s, boots = 4 << 20, guest.boots
+    backend.world.guest("web2").after = ("web1",)
+    on_drbd(backend, "web1", connected())
+    typed(backend, *resource_commands.set_meta("web1", "is-managed", "false").argv)
+    typed(backend, *constraint_commands.ban("web1", "alpha").argv)
+    await backend.refresh()
+    manage = plan_change(backend.cluster, ChangeKind.MANAGE, "web1")
+    failure = asyncio.create_task(failure_of(carry_out(make_change, backend, manage, journal)))
+    await until(lambda: getattr(backend.cluster.migration("web1"), "percent", 0), "the copy")
+    typed(backend, *constraint_commands.ban("web2", "bravo").argv)
+    await until(lambda: not is_held(backend), "the end of the hold")
+    backend.world.fail_next_migration("web1")
+    await until(lambda: guest.blocked, "the failure")
+    on_drbd(backend, "web1", split("alpha"))
+    await failure
+    await pass_an_hour(backend)
+    assert (guest.boots, guest.maintenance) == (boots, True)
+
+
 async def test_the_hold_of_a_guest_whose_probes_have_found_nothing_gets_no_date(backend, tmp_path):
     async with holding(backend, tmp_path, resource_commands.hold("web1", "web1")):
         backend.show(lambda now: with_vm(now, "web2", **STOPPED))
