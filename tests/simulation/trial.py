@@ -61,6 +61,8 @@ HESITATES_S = 15.0
 ENDS_WITHIN_S = 3600.0
 MUCH_LATER_S = 6 * 3600.0
 """By then, anybody can tell that an operation was abandoned."""
+_MAINTENANCE = "name=maintenance value=true"
+"""As somebody sets it by hand. A hold has `TRUE`."""
 _IN_MEMORY = "/dev/shm" if os.access("/dev/shm", os.W_OK) else None
 
 
@@ -273,11 +275,15 @@ class Trial:
         return {each for each in self._leftovers() & self._before if " id=cli-" in each}
 
     def is_at_goal(self) -> bool:
-        """Tell whether the goal holds, apart from the constraints that others have set since."""
+        """Tell whether the goal holds, but for constraints and maintenance set by others since."""
         if not self._has_passed_milestone:
             return False
         kept = [each for each in self.state.constraints if each in self.outset.state.constraints]
-        return bool(self.operation.goal(replace(self.state, constraints=kept), self.roles))
+        guests = dict(self.state.guests)
+        for vm in self._find_maintained(self.set_by_hand - self._before) & guests.keys():
+            guests[vm] = replace(guests[vm], maintenance=False)
+        state = replace(self.state, constraints=kept, guests=guests)
+        return bool(self.operation.goal(state, self.roles))
 
     def list_running(self) -> list[Process]:
         return [each for each in self.conduct if not each.ended.is_set()]
@@ -544,10 +550,12 @@ class Trial:
         return result
 
     def _is_colleagues_maintenance(self, setting: str) -> bool:
-        """Tell whether this carries on a maintenance mode set by hand. A hold has `TRUE`."""
-        words = "name=maintenance value=true"
-        vms = find_owners(self.state, [each for each in self.set_by_hand if words in each])
-        return words in setting and bool(find_owners(self.state, [setting]) & vms)
+        """Tell whether this carries on a maintenance mode set by hand."""
+        owners = find_owners(self.state, [setting])
+        return _MAINTENANCE in setting and bool(owners & self._find_maintained(self.set_by_hand))
+
+    def _find_maintained(self, settings: Iterable[str]) -> set[str]:
+        return find_owners(self.state, [each for each in settings if _MAINTENANCE in each])
 
     def _note_holds(self, intended: Iterable[str]) -> None:
         holds = (each for each in intended if "name=maintenance" in each)
