@@ -72,7 +72,7 @@ KNOWN_COMPLAINTS = {
                 "node-2-standby"
             ]
         }
-        for seed, moment in ((0, 13), (1, 10))
+        for seed, moment in ((0, 13),)
     },
     # As the last hold ends, a colleague moves web1 to a node whose libvirt is down.
     "9096 cleanup target-silent@11 hand-moves-it@12": {

@@ -258,6 +258,13 @@ def test_cases_from_longer_searches_raise_no_complaint(case: str) -> None:
     assert len(result.case.strikes) == len(wanted.strikes), f"it has run as {result.case}"
 
 
+def test_a_rolling_reboot_keeps_the_standby_that_a_colleague_sets_during_its_evacuation() -> None:
+    result = run(Case.parse("1 rolling-reboot-one-way hand-standby@10"))
+    trace = "\n".join(result.trace)
+    assert not result.complaints, trace
+    assert "somebody else has put bravo into standby" in trace
+
+
 @pytest.mark.parametrize("case", KNOWN_COMPLAINTS)
 def test_a_known_limit_raises_exactly_its_complaints(case: str) -> None:
     """Once a limit is fixed, move its case to those that raise no complaint."""
